@@ -23,7 +23,8 @@ DUE_AFTER = 0.75
 _UNCHECKED = """
       FROM segment s LEFT JOIN segment_erasure e ON e.segment_id = s.id
      WHERE s.state IN ('sealed', 'stored')
-       AND coalesce(e.checked, s.created) < now() - make_interval(secs => %(age_s)s)
+       AND coalesce(e.checked, s.created)
+           NOT BETWEEN now() - make_interval(secs => %(age_s)s) AND now() + interval '1 hour'
 """
 _DUE = f"SELECT s.id {_UNCHECKED} AND s.id > %(after)s ORDER BY s.id LIMIT %(limit)s"
 # Collection moves `not_before` when it puts a row off, so a dead segment counts from its burial.

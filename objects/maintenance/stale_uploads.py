@@ -29,7 +29,8 @@ def stale_uploads(older_than_s: float, after: UUID, limit: int) -> list[UUID]:
         row[0]
         for row in statements.rows(
             "SELECT id FROM upload WHERE state = 'open'"
-            " AND initiated < clock_timestamp() - make_interval(secs => %s) AND id > %s"
+            " AND initiated < trusted_time(statement_timestamp())"
+            " - make_interval(secs => %s) AND id > %s"
             " AND (headers ? %s OR NOT EXISTS (SELECT FROM bucket_document d"
             " WHERE d.bucket_id = upload.bucket_id AND d.kind = %s))"
             " ORDER BY id LIMIT %s",
@@ -65,7 +66,8 @@ def forget_completed(older_than_s: float, limit: int) -> int:
         statements.rows(
             "WITH gone AS (DELETE FROM upload WHERE id IN (SELECT id FROM upload"
             " WHERE state = 'completed'"
-            " AND completed_at < clock_timestamp() - make_interval(secs => %s) LIMIT %s)"
+            " AND completed_at < trusted_time(statement_timestamp())"
+            " - make_interval(secs => %s) LIMIT %s)"
             " RETURNING id), told AS ("
             "INSERT INTO change (kind, body) SELECT 'forget', jsonb_build_object('uploads',"
             " jsonb_agg(id)) FROM gone HAVING count(*) > 0) SELECT id FROM gone",

@@ -27,7 +27,7 @@ CREATE OR REPLACE FUNCTION guard_lock() RETURNS trigger LANGUAGE plpgsql AS $$
 DECLARE
     bypass boolean := coalesce(current_setting('objstore.bypass_governance', true), '') = 'on'
                       AND OLD.lock_mode = 'GOVERNANCE';
-    held boolean := OLD.lock_until > clock_timestamp() AND NOT bypass;
+    held boolean := retention_holds(OLD.lock_until) AND NOT bypass;
 BEGIN
     IF current_setting('objstore.is_copy', true) = 'on' THEN
         RETURN CASE WHEN TG_OP = 'DELETE' THEN OLD ELSE NEW END;

@@ -6,7 +6,7 @@ CREATE OR REPLACE FUNCTION needs_local_copy(it version) RETURNS boolean LANGUAGE
     SELECT EXISTS (
         SELECT FROM remote_copy c JOIN storage_class t ON t.name = c.tier_id
         WHERE c.id = (it.tiering ->> 'copy')::uuid
-          AND (c.problem <> '' OR NOT t.immutable AND (it.lock_hold OR it.lock_until > clock_timestamp())))
+          AND (c.problem <> '' OR NOT t.immutable AND (it.lock_hold OR retention_holds(it.lock_until))))
 $$;
 
 -- Renames leave a copy with several versions, and jobs look after the one in `version_id`. Put there the one
@@ -26,7 +26,7 @@ BEGIN
              LATERAL (SELECT *, EXISTS (SELECT FROM extent WHERE version_id = version.id) AS is_local
                       FROM version WHERE id = l.id::uuid OFFSET 0) v
         WHERE v.tiering ->> 'copy' = the_id::text
-        ORDER BY (NOT v.is_local AND (v.lock_hold OR v.lock_until > clock_timestamp())) IS NOT TRUE,
+        ORDER BY (NOT v.is_local AND (v.lock_hold OR retention_holds(v.lock_until))) IS NOT TRUE,
                  NOT v.is_local, v.tiering ? 'restored_until', v.lock_hold, v.lock_until NULLS FIRST, v.rank);
     UPDATE remote_copy SET version_id = coalesce(holders[1], version_id),
         shared_by = CASE WHEN cardinality(holders) > 1 THEN to_jsonb(holders) END

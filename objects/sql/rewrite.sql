@@ -70,7 +70,7 @@ LANGUAGE sql STABLE SET enable_seqscan = off AS $$
                            coalesce(segment_record_length(e.record_size), e.length) AS bytes
                       FROM extent e WHERE e.segment_id = s.id) AS each)
       FROM segment s
-     WHERE s.id > after AND s.changed < clock_timestamp() - rested
+     WHERE s.id > after AND s.changed NOT BETWEEN clock_timestamp() - rested AND clock_timestamp() + interval '1 hour'
        AND (s.state = 'stored' OR (s.state = 'sealed' AND starts_with(s.storage_policy, 'rep-')))
      ORDER BY s.id LIMIT most
 $$;

@@ -223,7 +223,7 @@ BEGIN
         RETURN result;
     END IF;
     IF old.lock_hold
-       OR old.lock_until > clock_timestamp()
+       OR retention_holds(old.lock_until)
           AND NOT (old.lock_mode = 'GOVERNANCE' AND coalesce((body ->> 'bypass')::boolean, false)) THEN
         result.outcome := 'locked';
         RETURN result;
@@ -274,10 +274,12 @@ END
 $$;
 
 -- Whether a retention in force would end sooner, or get another mode.
-CREATE OR REPLACE FUNCTION weakens_retention(old version, wanted jsonb) RETURNS boolean LANGUAGE sql AS $$
-    SELECT old.lock_until > clock_timestamp() AND (
+CREATE OR REPLACE FUNCTION weakens_retention(old version, wanted jsonb) RETURNS boolean LANGUAGE plpgsql AS $$
+BEGIN
+    RETURN retention_holds(old.lock_until) AND (
         wanted ? 'lock_mode' AND wanted ->> 'lock_mode' IS DISTINCT FROM old.lock_mode
-        OR wanted ? 'lock_until' AND ((wanted ->> 'lock_until')::timestamptz >= old.lock_until) IS NOT TRUE)
+        OR wanted ? 'lock_until' AND ((wanted ->> 'lock_until')::timestamptz >= old.lock_until) IS NOT TRUE);
+END
 $$;
 
 -- Change what may change of a version: tags, acl, lock, replication status, the wrapping of its data key.

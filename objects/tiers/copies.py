@@ -24,6 +24,7 @@ from objstore_core.base import clock
 from objstore_core.base.config import config
 from objstore_core.base.errors import IncompleteBody, TierUnavailable
 from objstore_core.django_helpers import statements
+from objstore_core.jobs import trusted_clock
 from objstore_core.jobs.catalogue import COLLECT_REMOTE, LONGEST_WAIT_S, TRANSITION
 from objstore_core.jobs.enqueue import enqueue
 from storage_nodes.cluster import holds
@@ -92,10 +93,11 @@ def release_abandoned() -> None:
     """Release the copies whose writer died, and that nothing will resume."""
     if not holds.may_collect():
         return  # a newer history may have finished them
+    age = ABANDONED_AFTER + timedelta(seconds=trusted_clock.doubt_s())
     resumable = Transfer.objects.exclude(copy_id=None).values("copy_id")
-    RemoteCopy.objects.filter(
-        state=RemoteCopy.State.WRITING, changed__lt=Now() - ABANDONED_AFTER
-    ).exclude(id__in=resumable).update(state=RemoteCopy.State.RELEASED, changed=Now())
+    RemoteCopy.objects.filter(state=RemoteCopy.State.WRITING, changed__lt=Now() - age).exclude(
+        id__in=resumable
+    ).update(state=RemoteCopy.State.RELEASED, changed=Now())
 
 
 def empty_trash() -> None:
@@ -116,7 +118,7 @@ def deletable(
     One that could not be deleted is left out for an hour, except with `retries`.
     """
     settings, now = config().jobs, statements.one("SELECT now()")
-    cutoff = now - timedelta(seconds=settings.grace_s + settings.trash_s)
+    cutoff = now - timedelta(seconds=settings.grace_s + settings.trash_s + trusted_clock.doubt_s())
     if emptied_at is not None:
         cutoff = max(cutoff, min(emptied_at, now - timedelta(seconds=settings.grace_s)))
     failed_before = now if retries else now - _RETRY_DELETE_AFTER

@@ -15,7 +15,7 @@ from objstore_core.base.config import config
 from objstore_core.base.db.standbys import STANDBYS, Standbys
 from objstore_core.base.wording import counted
 from objstore_core.django_helpers import statements
-from objstore_core.jobs import feed_status
+from objstore_core.jobs import feed_status, trusted_clock
 from objstore_core.jobs.models import FAILED, Job, JobFamily
 from objstore_features.activity import capacity, traffic
 from objstore_features.activity.recorder import WHOLE_STORE
@@ -66,6 +66,7 @@ def health(forecast: capacity.Forecast | None) -> Health:
         *_database_disks(),
         *_backups(),
         *_journal(),
+        *_clock(),
         *_cells(),
         *_tiers(),
         *_identity_sources(),
@@ -86,6 +87,11 @@ def health(forecast: capacity.Forecast | None) -> Health:
     if len(service.members.hosts) > 1:
         sentence += f" {service.summary}"
     return Health("success", sentence, [])
+
+
+def _clock() -> Iterator[Finding]:
+    if hold := trusted_clock.hold():
+        yield Finding(f"{hold.problem} {hold.fix}".replace("`", ""), "See the jobs", "/ui/jobs/")
 
 
 def _identity_sources() -> Iterator[Finding]:

@@ -366,6 +366,10 @@ PARTITIONS = Family(
     does="Creates upcoming daily partitions and drops expired ones.",
     every_s=3600,
 )
+RESCHEDULE = Family(
+    name="reschedule",
+    does="Brings retries and other waits forward after the clock was set back.",
+)
 JOURNAL = Family(
     name="journal",
     does="Copies every metadata change to drives, and takes snapshots.",

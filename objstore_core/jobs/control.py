@@ -14,7 +14,7 @@ from django.db import connection, transaction
 from django.db.models.functions import Now
 
 from objstore_core.django_helpers import statements, trail
-from objstore_core.jobs import queries
+from objstore_core.jobs import queries, trusted_clock
 from objstore_core.jobs.catalogue import FAMILIES, Family
 from objstore_core.jobs.enqueue import enqueue
 from objstore_core.jobs.models import (
@@ -127,3 +127,11 @@ def _told(number: int) -> int:
         with connection.cursor() as cursor:
             cursor.execute("SELECT pg_notify('job', '')")
     return number
+
+
+@transaction.atomic
+def trust_clock(actor: str) -> float:
+    """End the hold on expiry after a jump of the clock. Returns the seconds that were in doubt."""
+    jump_s = trusted_clock.trust()
+    trail.tell(actor, "clock.trust", "clock", jump_s=round(jump_s))
+    return jump_s

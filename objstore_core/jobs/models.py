@@ -211,3 +211,19 @@ class DatabaseDisk(models.Model):
 
     def __str__(self) -> str:
         return self.name
+
+
+class ClockState(models.Model):
+    """The last reading of the clock (`objstore_core.jobs.trusted_clock`). At most one row."""
+
+    id = models.SmallIntegerField(primary_key=True)
+    seen = models.DateTimeField(db_default=Now())
+    # For each jump in doubt, its size and the remaining wait, in seconds.
+    jumps = models.JSONField(default=list)
+
+    class Meta:
+        db_table = "clock_state"
+        constraints = [models.CheckConstraint(condition=Q(id=1), name="clock_state_one_row")]
+
+    def __str__(self) -> str:
+        return "Clock state"

@@ -10,6 +10,7 @@ from statistics import linear_regression
 
 from objstore_core.base import clock
 from objstore_core.django_helpers import statements
+from objstore_core.jobs import trusted_clock
 from objstore_features.activity.models import CapacitySample
 from storage_nodes.cluster.inventory import DRIVES, DriveView, drive_view
 from storage_nodes.cluster.redundancy import LOST
@@ -45,12 +46,13 @@ def record() -> None:
     sample.at = sample.at.replace(minute=0, second=0, microsecond=0)
     if sample.size_bytes:
         CapacitySample.objects.bulk_create([sample], ignore_conflicts=True)
-    CapacitySample.objects.filter(at__lt=sample.at - RETENTION).delete()
+    kept = RETENTION + timedelta(seconds=trusted_clock.doubt_s())
+    CapacitySample.objects.filter(at__lt=sample.at - kept).delete()
 
 
 def history() -> list[CapacitySample]:
     """Oldest first, ending with the present."""
-    return [*CapacitySample.objects.order_by("at"), current()]
+    return [*CapacitySample.objects.filter(at__lte=clock.now()).order_by("at"), current()]
 
 
 def forecast(samples: Sequence[CapacitySample]) -> Forecast | None:

@@ -11,8 +11,8 @@ from typing import Any
 
 from django.db.models import F, OuterRef, Q, QuerySet, Subquery, Sum, TextField, Value
 
-from objstore_core.base import clock
 from objstore_core.base.errors import InvalidArgument
+from objstore_core.jobs import trusted_clock
 from objstore_core.tenants.models import Tenant
 from objstore_features.activity.models import DailyTraffic
 
@@ -90,7 +90,7 @@ def journal_counts() -> int:
 
 def expire() -> int:
     """Delete up to a batch of rows that are too old. Returns how many."""
-    today = clock.now().astimezone(UTC).date()
+    today = trusted_clock.now().astimezone(UTC).date()
     year, month = divmod(today.year * 12 + today.month - 1 - KEPT_MONTHS, 12)
     old = DailyTraffic.objects.filter(day__lt=date(year, month + 1, 1))
     return DailyTraffic.objects.filter(

@@ -8,6 +8,7 @@ from datetime import UTC, datetime, timedelta
 from uuid import UUID
 
 from objstore_core.base import clock
+from objstore_core.jobs import trusted_clock
 from objstore_features.activity import watches
 from objstore_features.activity.models import FailedRequest, TrafficSample
 from objstore_features.activity.recorder import KEPT_STEPS, LATENCY_BOUNDS_S, STEPS_S
@@ -55,7 +56,7 @@ def latency_s(points: Sequence[Point], quantile: float) -> float | None:
 
 def expire() -> None:
     """Recording trims only the tenants that are active; this covers idle and deleted ones."""
-    now = clock.now()
+    now = trusted_clock.now()
     watches.expire()
     FailedRequest.objects.filter(at__lt=now - FAILURE_RETENTION).delete()
     for step_s in STEPS_S:

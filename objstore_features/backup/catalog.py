@@ -8,10 +8,13 @@ from __future__ import annotations
 from collections.abc import Collection
 from dataclasses import dataclass, field
 from datetime import UTC, datetime
+from itertools import dropwhile
 from typing import Any
 
 import msgspec
 
+from objstore_core.base import clock
+from objstore_core.base.clock_jumps import latest_plausible
 from objstore_core.base.errors import BackupDamaged, BackupError
 from objstore_features.backup import envelope, names, timelines
 from objstore_features.backup.destinations.base import Destination
@@ -98,6 +101,8 @@ class Catalog:
                 raise BackupError(f"Files of the backup {usable[0].id} are missing.")
         else:
             usable = [one for one in self.entries if one.state in (VERIFIED, UNTESTED)]
+        if to is None:
+            usable = _without_misdated(usable)
         ranges = [(one.manifest.finished, one.until, one) for one in usable if one.until]
         if not ranges:
             raise BackupError("There is no usable backup. See `objstore backup list`.")
@@ -106,6 +111,13 @@ class Catalog:
         if not covering:
             known = "; ".join(f"{time_text(a)} to {time_text(b)}" for a, b, _ in ranges)
             raise BackupError(f"No backup reaches {time_text(target)}. They cover {known}.")
+        if to is not None:
+            covering = [one for one in covering if not _stops_early(one, to)]
+        if not covering:
+            raise BackupError(
+                f"The clock was set back before {time_text(target)}, so a restore would stop too"
+                " early. Choose a time after the next base backup, or before the clock went wrong."
+            )
         return max(covering, key=lambda one: (one.state == VERIFIED, one.manifest.finished))
 
 
@@ -138,6 +150,9 @@ def read(destination: Destination) -> Catalog:
     catalog.entries.sort(key=lambda entry: entry.manifest.started)
     ranges = sorted(filter(None, map(WalRange.parse, files)), key=lambda one: one.start)
     tests = sorted(filter(None, map(names.TEST.fullmatch, files)), key=lambda one: int(one[2]))
+    # A result that is dated in the future must not outrank later ones.
+    limit = latest_plausible(clock.now())
+    tests.sort(key=lambda one: names.from_ms(one[2]) <= limit)
     for entry in catalog.entries:
         for test in tests:
             if test[1] == entry.id:
@@ -154,6 +169,24 @@ def read(destination: Destination) -> Catalog:
 def time_text(at: datetime) -> str:
     """A time in the form that `--to` accepts."""
     return at.astimezone(UTC).isoformat(timespec="milliseconds").replace("+00:00", "Z")
+
+
+def _without_misdated(entries: list[Entry]) -> list[Entry]:
+    """Leave out backups that end in the future, if another has at least as much WAL."""
+    limit = latest_plausible(clock.now())
+    dated = [one for one in entries if one.until and one.until <= limit]
+    reached = max(map(_last_lsn, dated), default=-1)
+    return dated + [one for one in entries if _last_lsn(one) > reached]
+
+
+def _last_lsn(entry: Entry) -> int:
+    return max((end for _, end in entry.wal), default=entry.manifest.end_lsn)
+
+
+def _stops_early(entry: Entry, to: datetime) -> bool:
+    """Recovery ends at the first commit dated after `to`, even if earlier dates follow it."""
+    times = (one.at for one, end in entry.wal if end > entry.manifest.end_lsn)
+    return any(at <= to for at in dropwhile(lambda at: at <= latest_plausible(to), times))
 
 
 def _require_superseded(unopened: dict[str, BackupError], entries: list[Entry]) -> None:
@@ -186,7 +219,7 @@ def _follow_wal(entry: Entry, histories: list[list[Span]], ranges: list[WalRange
         reached = max(reached, end)
         # What a failover cut off does not count.
         if one.is_current and end == one.end:
-            until = max(until, one.at)
+            until = max(manifest.finished, one.at)
     entry.spans = [span for span in spans if span.begin < reached]
     entry.until = until if reached >= manifest.end_lsn else None
 

@@ -4,7 +4,8 @@ from __future__ import annotations
 
 from datetime import datetime, timedelta
 
-from objstore_core.base import backoff
+from objstore_core.base import backoff, clock
+from objstore_core.base.clock_jumps import latest_plausible
 from objstore_core.django_helpers import statements
 from objstore_features.backup.models import Backup, BackupState
 from objstore_features.backup.settings import effective
@@ -29,12 +30,14 @@ def is_due(state: BackupState, now: datetime) -> bool:
         # A restored database has a destination, and archives no WAL until its next base backup.
         if not state.destination and (now - state.created).total_seconds() < settings.first_after_s:
             return False
+    elif state.attempted > latest_plausible(now):
+        return True
     else:
         failures, seed = max(state.failures, 1), state.attempted.timestamp()
         wait_s = backoff.delay_s(failures, RETRY_S, MAX_RETRY_S, seed=seed)
         if abs(now - state.attempted).total_seconds() < min(wait_s, settings.interval_s):
             return False
-    newest = Backup.objects.filter(state=Backup.State.VERIFIED).order_by("finished").last()
+    newest = newest_verified(now)
     if newest is None or now - newest.finished >= timedelta(seconds=settings.interval_s):
         return True
     # After a gap, only a new base backup makes the present restorable again.
@@ -49,9 +52,15 @@ def is_test_due(state: BackupState, now: datetime) -> bool:
         return False
     if state.tested is None or state.tested_branch != state.branch:
         return True
-    return (now - state.tested).total_seconds() >= effective().interval_s / 2
+    return abs(now - state.tested).total_seconds() >= effective().interval_s / 2
+
+
+def newest_verified(now: datetime) -> Backup | None:
+    """A backup that is dated in the future does not count, because its age is unknown."""
+    dated = Backup.objects.filter(finished__lte=latest_plausible(now))
+    return dated.filter(state=Backup.State.VERIFIED).order_by("finished").last()
 
 
 def newest_in_chain(state: BackupState) -> Backup | None:
     live = Backup.objects.filter(state=Backup.State.VERIFIED, chain=state.chain).exclude(chain="")
-    return live.order_by("finished").last()
+    return live.filter(finished__lte=latest_plausible(clock.now())).order_by("finished").last()

@@ -3,11 +3,13 @@
 from __future__ import annotations
 
 from contextlib import suppress
+from dataclasses import replace
 
 from django.db import transaction
 from django.db.models.functions import Now
 
 from objstore_core.base.errors import BackupDamaged
+from objstore_core.jobs import trusted_clock
 from objstore_features.backup import catalog as catalogs
 from objstore_features.backup import envelope, names, retention
 from objstore_features.backup.catalog import Catalog, Entry
@@ -26,7 +28,9 @@ def run(primary: Primary, destination: Destination, check: Check) -> Catalog:
     # Before the listing, which then has at least the WAL that this row knows of.
     state = BackupState.load()
     catalog = catalogs.read(destination)
-    expired = retention.expired(catalog, effective(), primary.now(), state.chain)
+    now, settings = primary.now(), effective()
+    settings = replace(settings, keep_s=settings.keep_s + round(trusted_clock.doubt_s()))
+    expired = retention.expired(catalog, settings, now, state.chain)
     # The proof that a backup is the last good one may be on a drive that is away.
     is_proven = any(entry.state == catalogs.VERIFIED for entry in catalog.entries)
     # A database that is behind its drives would expire the backups of the newer one.

@@ -7,7 +7,7 @@ from datetime import datetime
 
 from objstore_core.base.observability import metrics
 from objstore_core.django_helpers import statements
-from objstore_features.backup import continuity
+from objstore_features.backup import continuity, due
 from objstore_features.backup.models import Backup, BackupState
 from objstore_features.backup.settings import effective
 
@@ -41,7 +41,7 @@ def current() -> Status:
     now, row = statements.one("SELECT now()"), BackupState.objects.first()
     if row is None:
         return Status(state=PENDING, message="The first backup is not due yet.")
-    newest = Backup.objects.filter(state=Backup.State.VERIFIED).order_by("finished").last()
+    newest = due.newest_verified(now)
     if row.unavailable and not row.destination:
         return Status(state=UNAVAILABLE, message=f"Backups are not possible. {row.unavailable}")
     age_s = (now - (newest.finished if newest else row.created)).total_seconds()

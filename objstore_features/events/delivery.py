@@ -13,6 +13,7 @@ from objstore_core.base import backoff, clock
 from objstore_core.base.compat import released_name
 from objstore_core.base.config import config
 from objstore_core.base.observability import metrics
+from objstore_core.jobs import trusted_clock
 from objstore_core.tenants import audit
 from objstore_features.events.models import Delivery, EventTarget
 from objstore_features.events.senders import SendFailed
@@ -139,6 +140,7 @@ def record_failure(event: Delivery, error: SendFailed) -> None:
 
 
 def _older(age_s: float, *, dead: bool) -> QuerySet[Delivery]:
+    age_s += trusted_clock.doubt_s()
     old = Delivery.objects.filter(dead=dead, since__lt=Now() - timedelta(seconds=age_s))
     return Delivery.objects.filter(pk__in=old.order_by("since").values("pk")[:_PRUNE_ROWS])
 

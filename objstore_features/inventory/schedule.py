@@ -7,6 +7,7 @@ from datetime import UTC, datetime, time, timedelta
 from django.db.models import Q, QuerySet
 
 from buckets.models import Bucket
+from objstore_core.base.clock_jumps import latest_plausible
 from objstore_core.base.observability import metrics
 from objstore_features.inventory.configuration import DAILY
 from objstore_features.inventory.models import InventoryReport
@@ -17,6 +18,7 @@ def due(now: datetime) -> QuerySet[InventoryReport]:
     sunday = today - timedelta(days=today.isoweekday() % 7)
     return _enabled().filter(
         Q(last_started=None)
+        | Q(last_started__gt=latest_plausible(now))
         | Q(last_started__lt=sunday)
         | Q(last_started__lt=today, settings__frequency=DAILY)
     )

@@ -304,7 +304,7 @@ RETURNS integer
 LANGUAGE plpgsql AS $$
 DECLARE
     key_column text;
-    oldest date := (now() AT TIME ZONE 'UTC')::date - keep_days;
+    oldest date := (trusted_time(now()) AT TIME ZONE 'UTC')::date - keep_days;
     child text;
     taken boolean;
     dropped integer := 0;
@@ -479,7 +479,7 @@ BEGIN
     FOR child IN
         SELECT c.relname FROM pg_inherits i JOIN pg_class c ON c.oid = i.inhrelid
         WHERE i.inhparent = 'change'::regclass AND c.relname ~ '_[0-9]{8}$'
-          AND to_date(right(c.relname, 8), 'YYYYMMDD') < (now() AT TIME ZONE 'UTC')::date - keep_days
+          AND to_date(right(c.relname, 8), 'YYYYMMDD') < (trusted_time(now()) AT TIME ZONE 'UTC')::date - keep_days
         ORDER BY c.relname
     LOOP
         -- First of all: nothing can be added meanwhile.
@@ -825,7 +825,7 @@ RETURNS integer
 LANGUAGE plpgsql AS $$
 DECLARE
     key_column text;
-    oldest date := (now() AT TIME ZONE 'UTC')::date - keep_days;
+    oldest date := (trusted_time(now()) AT TIME ZONE 'UTC')::date - keep_days;
     child text;
     taken boolean;
     dropped integer := 0;
@@ -968,6 +968,9 @@ CREATE INDEX "database_disk_id_895e715f_like" ON "database_disk" ("id" text_patt
 
 -- migration jobs.0010_change_former
 ALTER TABLE change ADD former jsonb;
+
+-- migration jobs.0011_clock_state
+CREATE TABLE "clock_state" ("id" smallint NOT NULL PRIMARY KEY, "seen" timestamp with time zone DEFAULT (STATEMENT_TIMESTAMP()) NOT NULL, "jumps" jsonb NOT NULL, CONSTRAINT "clock_state_one_row" CHECK ("id" = 1));
 
 -- migration kms.0001_initial
 CREATE TABLE "kms_key" ("id" uuid NOT NULL PRIMARY KEY, "name" text COLLATE "C" NOT NULL UNIQUE, "enabled" boolean NOT NULL, "versions" jsonb NOT NULL, "created" timestamp with time zone DEFAULT (STATEMENT_TIMESTAMP()) NOT NULL, "rotated" timestamp with time zone NULL, "rewrapped_version" integer NOT NULL, "tenant_id" uuid NULL);
@@ -1602,7 +1605,7 @@ CREATE OR REPLACE FUNCTION guard_lock() RETURNS trigger LANGUAGE plpgsql AS $$
 DECLARE
     bypass boolean := coalesce(current_setting('objstore.bypass_governance', true), '') = 'on'
                       AND OLD.lock_mode = 'GOVERNANCE';
-    held boolean := OLD.lock_until > clock_timestamp() AND NOT bypass;
+    held boolean := retention_holds(OLD.lock_until) AND NOT bypass;
 BEGIN
     IF current_setting('objstore.is_copy', true) = 'on' THEN
         RETURN CASE WHEN TG_OP = 'DELETE' THEN OLD ELSE NEW END;
@@ -1861,7 +1864,7 @@ BEGIN
         RETURN result;
     END IF;
     IF old.lock_hold
-       OR old.lock_until > clock_timestamp()
+       OR retention_holds(old.lock_until)
           AND NOT (old.lock_mode = 'GOVERNANCE' AND coalesce((body ->> 'bypass')::boolean, false)) THEN
         result.outcome := 'locked';
         RETURN result;
@@ -1912,10 +1915,12 @@ END
 $$;
 
 -- Whether a retention in force would end sooner, or get another mode.
-CREATE OR REPLACE FUNCTION weakens_retention(old version, wanted jsonb) RETURNS boolean LANGUAGE sql AS $$
-    SELECT old.lock_until > clock_timestamp() AND (
+CREATE OR REPLACE FUNCTION weakens_retention(old version, wanted jsonb) RETURNS boolean LANGUAGE plpgsql AS $$
+BEGIN
+    RETURN retention_holds(old.lock_until) AND (
         wanted ? 'lock_mode' AND wanted ->> 'lock_mode' IS DISTINCT FROM old.lock_mode
-        OR wanted ? 'lock_until' AND ((wanted ->> 'lock_until')::timestamptz >= old.lock_until) IS NOT TRUE)
+        OR wanted ? 'lock_until' AND ((wanted ->> 'lock_until')::timestamptz >= old.lock_until) IS NOT TRUE);
+END
 $$;
 
 -- Change what may change of a version: tags, acl, lock, replication status, the wrapping of its data key.
@@ -3174,7 +3179,7 @@ LANGUAGE sql STABLE SET enable_seqscan = off AS $$
                            coalesce(segment_record_length(e.record_size), e.length) AS bytes
                       FROM extent e WHERE e.segment_id = s.id) AS each)
       FROM segment s
-     WHERE s.id > after AND s.changed < clock_timestamp() - rested
+     WHERE s.id > after AND s.changed NOT BETWEEN clock_timestamp() - rested AND clock_timestamp() + interval '1 hour'
        AND (s.state = 'stored' OR (s.state = 'sealed' AND starts_with(s.storage_policy, 'rep-')))
      ORDER BY s.id LIMIT most
 $$;
@@ -3474,7 +3479,7 @@ BEGIN
         RETURN result;
     END IF;
     IF old.lock_hold
-       OR old.lock_until > clock_timestamp()
+       OR retention_holds(old.lock_until)
           AND NOT (old.lock_mode = 'GOVERNANCE' AND coalesce((body ->> 'bypass')::boolean, false)) THEN
         result.outcome := 'locked';
         RETURN result;
@@ -3525,10 +3530,12 @@ END
 $$;
 
 -- Whether a retention in force would end sooner, or get another mode.
-CREATE OR REPLACE FUNCTION weakens_retention(old version, wanted jsonb) RETURNS boolean LANGUAGE sql AS $$
-    SELECT old.lock_until > clock_timestamp() AND (
+CREATE OR REPLACE FUNCTION weakens_retention(old version, wanted jsonb) RETURNS boolean LANGUAGE plpgsql AS $$
+BEGIN
+    RETURN retention_holds(old.lock_until) AND (
         wanted ? 'lock_mode' AND wanted ->> 'lock_mode' IS DISTINCT FROM old.lock_mode
-        OR wanted ? 'lock_until' AND ((wanted ->> 'lock_until')::timestamptz >= old.lock_until) IS NOT TRUE)
+        OR wanted ? 'lock_until' AND ((wanted ->> 'lock_until')::timestamptz >= old.lock_until) IS NOT TRUE);
+END
 $$;
 
 -- Change what may change of a version: tags, acl, lock, replication status, the wrapping of its data key.
@@ -5229,3 +5236,6 @@ CREATE INDEX "ssh_host_key_id_ea67301a_like" ON "ssh_host_key" ("id" text_patter
 CREATE UNIQUE INDEX "ssh_key_once" ON "ssh_key" ("fingerprint", "user_id") WHERE NOT "revoked";
 CREATE UNIQUE INDEX "ssh_key_name" ON "ssh_key" ("user_id", "name") WHERE NOT "revoked";
 CREATE INDEX "ssh_key_user_id_a45dd129" ON "ssh_key" ("user_id");
+
+-- migration tenants.0014_identity_claims
+ALTER TABLE "identity_account" ADD COLUMN "claims" jsonb DEFAULT '{}'::jsonb NOT NULL;

@@ -6,6 +6,7 @@ from collections.abc import Collection, Iterator
 from typing import Any
 
 from objstore_core.base.wording import counted
+from objstore_core.jobs.trusted_clock import ExpiryHold
 from objstore_site.status.report import Problem, Report, State
 from storage_nodes.cluster.holds import Hold
 from storage_nodes.cluster.status_text import journal_line
@@ -104,6 +105,8 @@ def _degradation(cluster: dict[str, Any]) -> Iterator[Problem]:
 
 
 def _risks(cluster: dict[str, Any], *, is_complete: bool) -> Iterator[Problem]:
+    if hold := ExpiryHold(**cluster["clock"]):
+        yield Problem(State.WARNING, hold.problem, hold.fix)
     if _shares_disks(cluster):
         disks = counted(cluster["capacity"]["disks"], "physical disk")
         text = f"The drives share {disks}, and drives on the same disk fail together."

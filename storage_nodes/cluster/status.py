@@ -16,7 +16,7 @@ from objstore_core.base.compat import released_name
 from objstore_core.base.config import config
 from objstore_core.base.db.standbys import STANDBYS, Standbys
 from objstore_core.django_helpers import statements
-from objstore_core.jobs import feed_status
+from objstore_core.jobs import feed_status, trusted_clock
 from storage_nodes.cluster import default_policy, exposure, holds, survey
 from storage_nodes.cluster.capacity import is_full
 from storage_nodes.cluster.inventory import DRIVES, DriveView, drive_view
@@ -57,6 +57,7 @@ def status(*, scan: bool = False) -> dict[str, Any]:
             "reason": standbys.describe(),
         },
         "collection": holds.current().to_dict(),
+        "clock": asdict(trusted_clock.hold()),
         "feed": _feed(),
         "full": is_full(in_group(views, default), default.copies_fast, segment_size),
         "capacity": _capacity(views),
@@ -190,7 +191,7 @@ def _feed() -> dict[str, Any]:
 def _observed() -> dict[str, Any]:
     """Whether anybody has looked at the nodes lately."""
     latest = max((node.last_seen for node in Node.objects.all() if node.last_seen), default=None)
-    fresh = latest is not None and clock.now() - latest < timedelta(seconds=_STALE_AFTER_S)
+    fresh = latest is not None and abs(clock.now() - latest) < timedelta(seconds=_STALE_AFTER_S)
     return {"last_seen": latest, "fresh": fresh}
 
 

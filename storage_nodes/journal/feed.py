@@ -51,7 +51,8 @@ UPDATE feed_cursor
 SET state = 'expired', reason = %(reason)s, generation = gen_random_uuid(), updated = now()
 WHERE name IN (
     SELECT name FROM feed_cursor
-    WHERE state <> 'expired' AND change_lag(xid::text::xid8, change_id) > %(seconds)s
+    WHERE state <> 'expired'
+      AND change_lag(xid::text::xid8, change_id) > %(seconds)s + clock_doubt(now())
     FOR UPDATE SKIP LOCKED)
 RETURNING name
 """

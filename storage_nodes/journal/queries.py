@@ -114,7 +114,8 @@ DELETE FROM change_default WHERE ctid = ANY (ARRAY(
         SELECT ctid AS place, at FROM change_default
         WHERE (xid, id) <= ((SELECT xid FROM change_consumed()), (SELECT id FROM change_consumed()))
         ORDER BY xid, id LIMIT %(most)s) eldest
-    WHERE at < date_trunc('day', now(), 'UTC') - make_interval(days => %(days)s)))
+    WHERE at < date_trunc('day', (SELECT trusted_time(now())), 'UTC')
+               - make_interval(days => %(days)s)))
 """
 # Drives that a recovery could not see may have files above this number.
 UNVERIFIED_AFTER = "SELECT max(journal_number) FROM drive_coverage WHERE state = 'unverified'"

@@ -160,6 +160,7 @@ EXEMPT = {
     "capacity_sample": "History only.",
     "cdn_purge": "After a rebuild, everything is purged.",
     "change": "The source of the journal.",
+    "clock_state": "A rebuilt store starts from the present time.",
     "database_disk": "Each host measures again within seconds.",
     "django_admin_log": "The audit table records the same actions.",
     "django_content_type": "Created by migrate.",

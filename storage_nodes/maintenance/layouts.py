@@ -326,7 +326,8 @@ def owe_forgotten(after_s: float, limit: int) -> int:
         len(
             statements.rows(
                 f"SELECT owe(%s, todo.id::text) FROM (SELECT todo.id FROM ({todo}) AS todo"
-                " WHERE since < clock_timestamp() - make_interval(secs => %s) AND NOT EXISTS"
+                " WHERE since NOT BETWEEN clock_timestamp() - make_interval(secs => %s)"
+                " AND clock_timestamp() AND NOT EXISTS"
                 " (SELECT FROM job j WHERE j.family = %s AND j.key = todo.id::text)"
                 " ORDER BY todo.id LIMIT %s) AS todo",
                 family,

@@ -83,7 +83,8 @@ def forget(older_than_s: float, limit: int) -> int:
     """Delete rows of what has been unlinked by now; how many."""
     gone = statements.rows(
         "DELETE FROM retired_layout WHERE id IN (SELECT id FROM retired_layout"
-        " WHERE trashed_at < clock_timestamp() - make_interval(secs => %s) LIMIT %s)"
+        " WHERE trashed_at < trusted_time(statement_timestamp())"
+        " - make_interval(secs => %s) LIMIT %s)"
         " RETURNING segment_id",
         older_than_s,
         limit,

@@ -8,10 +8,10 @@ import os
 import re
 import threading
 from contextlib import suppress
-from dataclasses import dataclass, replace
+from dataclasses import dataclass, field, replace
 from pathlib import Path
 
-from objstore_core.base import clock, failpoints
+from objstore_core.base import clock, clock_jumps, failpoints
 from storage_nodes.formats.shard_name import FileName, ShardName, parse_name
 from storage_nodes.node.disk import Disk, OwnedFd
 from storage_nodes.node.folders import Folders
@@ -39,6 +39,16 @@ class _Entry:
     name: FileName
     at_ms: int
     size_bytes: int | None
+    # When this process first saw it, by the monotonic clock, and how old it seemed then.
+    seen_at: float = field(default_factory=clock.monotonic)
+    seen_age_s: float = 0.0
+
+    def age_s(self, *, trusts_downtime: bool) -> float:
+        """A jump of the clock while this process runs does not count."""
+        watched_s = max(0.0, clock.monotonic() - self.seen_at)
+        earlier_s = min(self.seen_age_s, clock.timestamp() - self.at_ms / 1000 - watched_s)
+        is_proven = trusts_downtime or watched_s >= clock_jumps.wait_s(earlier_s)
+        return watched_s + (max(0.0, earlier_s) if is_proven else 0.0)
 
     @property
     def path(self) -> str:
@@ -127,11 +137,15 @@ class Trash:
         self._folders.sync(FOLDER)
         return True
 
-    def unlink_older(self, than_s: float) -> int:
-        """Delete what has lain here for so long; how many files."""
-        until_ms = int((clock.timestamp() - than_s) * 1000)
+    def unlink_older(self, than_s: float, *, trusts_downtime: bool = True) -> int:
+        """Delete what has lain here for so long; how many files.
+
+        Without `trusts_downtime`, the time before this process started counts only once the clock
+        has proved steady. That is for callers who cannot ask the database about jumps.
+        """
         with self._lock:
-            old = [entry for entry in self._entries.values() if entry.at_ms <= until_ms]
+            entries = list(self._entries.values())
+        old = [entry for entry in entries if entry.age_s(trusts_downtime=trusts_downtime) >= than_s]
         return sum(self._unlink_if_there(entry) is not None for entry in old)
 
     def shrink(self, *, at_most: int, but_at_least: int = 0) -> int:
@@ -222,7 +236,8 @@ class Trash:
             name = None
         if match is None or name is None:
             return
-        entry = _Entry(name, int(match[1]), None)
+        at_ms = int(match[1])
+        entry = _Entry(name, at_ms, None, seen_age_s=clock.timestamp() - at_ms / 1000)
         if entry.path != f"{FOLDER}/{text}":
             return
         self._enter(entry)

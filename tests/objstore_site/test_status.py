@@ -18,6 +18,7 @@ def cluster():
             "writes_blocked": False,
             "reason": "No standby confirms.",
         },
+        "clock": {"jump_s": 0, "wait_s": 0},
         "collection": {"drives_ahead": [], "drives_unverified": [], "refuses_requests": False},
         "feed": {"journal_lag_s": 0.0},
         "full": False,
@@ -49,6 +50,7 @@ def report_of(cluster, serving=SERVING):
         ("stored", {"journal": {"drives": None}}, "warning", 0, "loss of 2 physical disks"),
         ("observed", {"fresh": False}, "degraded", 3, "dispatcher"),
         ("feed", {"journal_lag_s": 900}, "degraded", 3, "900 s behind"),
+        ("clock", {"jump_s": 259_200, "wait_s": 600}, "warning", 0, "clock skipped 3 days"),
         ("collection", {"drives_ahead": [2]}, "degraded", 3, "objstore reconcile"),
         (
             "collection",

@@ -37,13 +37,13 @@ class Memory(Destination):
     def delete(self, name):
         del self.files[name]
 
-    def backup(self, hour, *, passed=True, timeline=1):
+    def backup(self, hour, *, passed=True, timeline=1, ahead_h=0):
         """WAL grows by 100 bytes an hour, and a backup needs 50 of them."""
-        backup_id = names.id_prefix(at(hour)) + "abcdef"
+        backup_id = names.id_prefix(at(hour + ahead_h)) + "abcdef"
         manifest = catalog.Manifest(
             id=backup_id,
-            started=at(hour),
-            finished=at(hour + 0.5),
+            started=at(hour + ahead_h),
+            finished=at(hour + ahead_h + 0.5),
             parts=1,
             size_bytes=4,
             stored_bytes=self.write(names.part(backup_id, 0), b"data"),
@@ -58,12 +58,14 @@ class Memory(Destination):
         )
         self.write(names.info(backup_id), msgspec.json.encode(manifest))
         if passed is not None:
-            self.write(names.test_result(backup_id, at(hour + 0.6), passed=passed), b"")
+            self.write(names.test_result(backup_id, at(hour + ahead_h + 0.6), passed=passed), b"")
         return backup_id
 
-    def wal(self, *hours, timeline=1):
+    def wal(self, *hours, timeline=1, ahead_h=0):
         for hour in hours:
-            one = WalRange(CHAIN, timeline, hour * 100, hour * 100 + 100, at(hour + 1), True)
+            one = WalRange(
+                CHAIN, timeline, hour * 100, hour * 100 + 100, at(hour + ahead_h + 1), True
+            )
             self.write(one.name, bytes(100))
 
     def expire(self, now, **settings):

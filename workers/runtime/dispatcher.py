@@ -19,7 +19,7 @@ from django.db import Error, connection
 from objstore_core.base import clock, failpoints
 from objstore_core.base.config import config
 from objstore_core.django_helpers import statements
-from objstore_core.jobs import queries
+from objstore_core.jobs import queries, trusted_clock
 from objstore_core.jobs.catalogue import FAMILIES, LONGEST_WAIT_S
 from objstore_features.backup import settings as backup_settings
 from storage_nodes.cluster import database_disks
@@ -135,12 +135,13 @@ def run(
     """Dispatch until `stop` is set; failures of PostgreSQL or Redis are waited out."""
     dispatcher, gauges = dispatcher or Dispatcher(), Gauges()
     database_disk = database_disks.Watcher()
-    ticker = beat.Ticker()
+    ticker, clock_watcher = beat.Ticker(), trusted_clock.Watcher()
     while not stop.is_set():
         try:
             _listen()
             while not stop.is_set():
                 database_disk.keep()  # first, because a full disk may also stop Redis
+                clock_watcher.keep()
                 if with_beat:
                     _tick(ticker)
                 _round(dispatcher, gauges)

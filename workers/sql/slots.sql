@@ -105,7 +105,7 @@ BEGIN
             RETURN store_active_since(last_pass_began('collect'))
                 OR EXISTS (SELECT FROM retired_layout WHERE trashed_at IS NULL AND not_before <= now())
                 OR EXISTS (SELECT FROM retired_layout
-                            WHERE trashed_at < now() - make_interval(secs => (settings ->> 'trash_s')::float8))
+                            WHERE trashed_at < trusted_time(now()) - make_interval(secs => (settings ->> 'trash_s')::float8))
                 OR EXISTS (SELECT FROM segment WHERE state = 'writing' AND lease_until < now())
                 OR EXISTS (SELECT FROM segment s WHERE state = 'dead' AND NOT EXISTS (
                             SELECT FROM retired_layout r WHERE r.segment_id = s.id AND r.epoch = s.epoch))
@@ -140,12 +140,12 @@ BEGIN
             RETURN EXISTS (SELECT FROM object_access WHERE wants_promotion);
         WHEN 'delete_at' THEN
             RETURN EXISTS (SELECT FROM version WHERE is_latest AND headers ? 'x-delete-at'
-                              AND headers ->> 'x-delete-at' <= ceil(extract(epoch FROM now()))::text);
+                              AND headers ->> 'x-delete-at' <= ceil(extract(epoch FROM trusted_time(now())))::text);
         WHEN 'sweep_uploads' THEN
             RETURN EXISTS (SELECT FROM upload WHERE state = 'open')
                 OR EXISTS (SELECT FROM object_rename WHERE created < now() - interval '1 day');
         WHEN 'sweep_sessions' THEN
-            RETURN EXISTS (SELECT FROM iam_session WHERE expires_at < now() - interval '1 day');
+            RETURN EXISTS (SELECT FROM iam_session WHERE expires_at < trusted_time(now()) - interval '1 day');
         WHEN 'inventory' THEN
             RETURN EXISTS (SELECT FROM inventory_report);
         WHEN 'backup' THEN

@@ -36,8 +36,10 @@ SELECT count(*) FILTER (WHERE is_latest AND NOT is_marker),
        count(*) FILTER (WHERE NOT is_latest AND NOT is_marker),
        count(*) FILTER (WHERE is_marker),
        coalesce(sum(size), 0)::bigint,
-       count(*) FILTER (WHERE lock_hold OR lock_until > now() AND lock_mode = 'COMPLIANCE'),
-       count(*) FILTER (WHERE NOT lock_hold AND lock_until > now() AND lock_mode = 'GOVERNANCE'),
+       count(*) FILTER (WHERE lock_hold OR retention_holds(lock_until)
+                            AND lock_mode = 'COMPLIANCE'),
+       count(*) FILTER (WHERE NOT lock_hold AND retention_holds(lock_until)
+                            AND lock_mode = 'GOVERNANCE'),
        (SELECT count(*) FROM upload WHERE bucket_id = %(bucket)s AND state = 'open'),
        count(*) > %(most)s
 FROM (SELECT is_latest, is_marker, size, lock_hold, lock_mode, lock_until FROM version

@@ -21,8 +21,8 @@ START = ("", "00000000-0000-0000-0000-000000000000")
 _DUE = f"""
     SELECT headers ->> 'x-delete-at', id, bucket_id, key FROM version
      WHERE {EXPIRING} AND (headers ->> 'x-delete-at', id) > (%s, %s::uuid)
-       AND headers ->> 'x-delete-at' <= floor(extract(epoch FROM now()))::bigint::text
-       AND NOT lock_hold AND (lock_until > clock_timestamp()) IS NOT TRUE
+       AND headers ->> 'x-delete-at' <= floor(extract(epoch FROM trusted_time(now())))::bigint::text
+       AND NOT lock_hold AND retention_holds(lock_until) IS NOT TRUE
      ORDER BY 1, 2 LIMIT {BATCH_KEYS}
 """
 

@@ -50,7 +50,8 @@ _IS_DUE = f"""(
         NOT is_marker AND storage_class = ANY (%(sources)s::text[]) AND tiering -> 'target' IS NULL
     WHEN %(with_protected)s THEN true
     ELSE coalesce(replication, '') NOT IN ('PENDING', 'FAILED')
-        AND (is_latest AND NOT is_null OR NOT (lock_hold OR coalesce(lock_until > now(), false)))
+        AND (is_latest AND NOT is_null
+            OR NOT (lock_hold OR coalesce(retention_holds(lock_until), false)))
     END
     -- These two settings refuse such rules, but a merge of two histories can combine them.
     AND (%(moves)s OR %(state)s <> 'n' OR NOT {_HAS_MFA_DELETE})
@@ -58,7 +59,8 @@ _IS_DUE = f"""(
         THEN %(moves)s AND NOT starts_with(key, '{CATALOG_PREFIX}')
             AND strpos(key, '/metadata/') = 0
         -- A standby must get the catalog's next version before it loses this one.
-        ELSE NOT starts_with(key, '{CATALOG_PREFIX}') OR {SINCE} < now() - interval '1 day' END)
+        ELSE NOT starts_with(key, '{CATALOG_PREFIX}')
+            OR {SINCE} < trusted_time(now()) - interval '1 day' END)
     AND (%(state)s <> 'm' OR NOT EXISTS (SELECT {_SAME_KEY} AND o.rank > v.rank OFFSET 0))
     AND (%(keep)s = 0 OR EXISTS (SELECT {_SAME_KEY} AND o.rank < v.rank OFFSET %(keep)s))
 )"""

@@ -97,7 +97,7 @@ BEGIN
     FOR child IN
         SELECT c.relname FROM pg_inherits i JOIN pg_class c ON c.oid = i.inhrelid
         WHERE i.inhparent = 'change'::regclass AND c.relname ~ '_[0-9]{8}$'
-          AND to_date(right(c.relname, 8), 'YYYYMMDD') < (now() AT TIME ZONE 'UTC')::date - keep_days
+          AND to_date(right(c.relname, 8), 'YYYYMMDD') < (trusted_time(now()) AT TIME ZONE 'UTC')::date - keep_days
         ORDER BY c.relname
     LOOP
         -- First of all: nothing can be added meanwhile.

@@ -57,7 +57,7 @@ RETURNS integer
 LANGUAGE plpgsql AS $$
 DECLARE
     key_column text;
-    oldest date := (now() AT TIME ZONE 'UTC')::date - keep_days;
+    oldest date := (trusted_time(now()) AT TIME ZONE 'UTC')::date - keep_days;
     child text;
     taken boolean;
     dropped integer := 0;

@@ -14,9 +14,9 @@ from django.db import transaction
 from django.db.models import Max
 from django.db.models.functions import Now
 
-from objstore_core.base import clock
 from objstore_core.base.errors import AccessDenied, CellUnavailable
 from objstore_core.django_helpers import statements
+from objstore_core.jobs import trusted_clock
 from objstore_features.namespace import membership
 from objstore_features.namespace.directory import marks, tables, terms
 from objstore_features.namespace.models import CellStatus, LogEntry, Namespace, SyncState
@@ -91,7 +91,7 @@ def record_report(cell: str, report: dict[str, Any]) -> None:
 @transaction.atomic
 def prune_log() -> None:
     old = LogEntry.objects.order_by("position")[:MAX_CHANGES].values("position")
-    expired = LogEntry.objects.filter(position__in=old, at__lt=clock.now() - KEEP_LOG)
+    expired = LogEntry.objects.filter(position__in=old, at__lt=trusted_clock.now() - KEEP_LOG)
     if (last := expired.aggregate(last=Max("position"))["last"]) is not None:
         LogEntry.objects.filter(position__lte=last).delete()
         SyncState.objects.update(pruned=last)

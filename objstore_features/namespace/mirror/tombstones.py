@@ -30,7 +30,7 @@ _LOCK_COLUMNS = ("id", "key", "lock_mode", "lock_until", "lock_hold", "hold_chan
 # They stay while any copy of their bucket is out of step, however long that takes.
 _PRUNE = """
 DELETE FROM namespace_tombstone WHERE id = ANY (ARRAY(
-    SELECT id FROM namespace_tombstone t WHERE created < now() - %s
+    SELECT id FROM namespace_tombstone t WHERE created < trusted_time(now()) - %s
        AND NOT EXISTS (SELECT FROM namespace_bucket e
                        WHERE e.id = t.bucket_id AND e.failed_from NOT IN ('', e.standby))
        AND NOT EXISTS (SELECT FROM namespace_mirror m WHERE m.bucket_id = t.bucket_id AND (

@@ -84,8 +84,8 @@ $$;
 CREATE OR REPLACE FUNCTION mirror_stays_deleted(sent version, unsent_since timestamptz) RETURNS boolean
 LANGUAGE sql AS $$
     SELECT NOT (mirror_has_new_hold(sent, t.hold_changed_at, unsent_since)
-                OR (sent.lock_until > greatest(t.lock_until, clock_timestamp())
-                    OR sent.lock_mode = 'COMPLIANCE' AND sent.lock_until > clock_timestamp()) IS TRUE)
+                OR (sent.lock_until > greatest(t.lock_until, trusted_time(clock_timestamp()))
+                    OR sent.lock_mode = 'COMPLIANCE' AND retention_holds(sent.lock_until)) IS TRUE)
     FROM (
         SELECT *, false AS is_of_key FROM namespace_tombstone WHERE id = tombstone_id(sent.bucket_id, sent.key, sent.id)
         UNION ALL
@@ -99,7 +99,7 @@ CREATE OR REPLACE FUNCTION mirror_merge_lock(old version, sent version, unsent_s
 LANGUAGE plpgsql AS $$
 DECLARE
     wanted jsonb := '{}';
-    is_retained boolean := old.lock_until > clock_timestamp();
+    is_retained boolean := retention_holds(old.lock_until);
     kept_until timestamptz := greatest(old.lock_until, sent.lock_until);
 BEGIN
     IF NOT old.lock_hold AND mirror_has_new_hold(sent, old.hold_changed_at, unsent_since) THEN
@@ -111,13 +111,13 @@ BEGIN
     ELSIF old.lock_hold AND NOT sent.lock_hold AND sent.hold_changed_at > least(old.hold_changed_at, unsent_since) THEN
         PERFORM mirror_conflict(old, 'had a legal hold in one cell and was released in the other. The hold stays.');
     END IF;
-    IF sent.lock_until > clock_timestamp() AND (
+    IF retention_holds(sent.lock_until) AND (
         is_retained IS NOT TRUE OR sent.lock_mode < old.lock_mode
         OR sent.lock_mode = old.lock_mode AND sent.lock_until > old.lock_until
     ) THEN
         wanted := wanted || jsonb_build_object('lock_mode', sent.lock_mode, 'lock_until', sent.lock_until);
     END IF;
-    IF is_retained AND sent.lock_until > clock_timestamp()
+    IF is_retained AND retention_holds(sent.lock_until)
        AND (wanted ? 'lock_mode' OR sent.lock_mode <> old.lock_mode) THEN
         PERFORM mirror_conflict(old, format(
             'had %s retention until %s in one cell, and %s until %s in the other. The stronger one stays.',
@@ -150,7 +150,7 @@ BEGIN
     IF body ->> 'action' = 'delete' THEN
         IF old.id IS NULL THEN
             PERFORM mirror_decline(sent);
-        ELSIF old.lock_hold OR old.lock_until > clock_timestamp() THEN
+        ELSIF old.lock_hold OR retention_holds(old.lock_until) THEN
             PERFORM mirror_conflict(old, 'was deleted in one cell and locked in the other. It stays.');
         ELSE
             result := remove_version(old, moment);

@@ -5,12 +5,14 @@ import shutil
 
 import pytest
 
+from objstore_core.base import clock
 from objstore_core.base.config import override
 from objstore_core.base.crypto import key_file
 from objstore_core.base.errors import BackupDamaged, BackupError
 from objstore_features.backup import catalog, envelope, names, timelines
 from objstore_features.backup.names import WalRange
 from tests.support.backups import CHAIN, Memory, at
+from tests.support.clock import FakeClock
 from tests.support.repository import REPOSITORY
 
 GOLDEN = REPOSITORY / "tests" / "golden" / "backup-1"
@@ -139,3 +141,41 @@ def test_nothing_expires_before_its_replacement_has_passed(kept):
 
     assert kept.expire(at(1000), keep_s=0, keep_at_most=1) == [good, *bad[1:]]
     assert catalog.read(kept).choose().to_dict()["restorable_until"] == at(4)
+
+
+@pytest.fixture
+def misdated(kept):
+    """Backups at the hours 0, 2 and 5. During the second, the clock was a year ahead."""
+    ids = [kept.backup(0), kept.backup(2, ahead_h=8760), kept.backup(5)]
+    kept.wal(0, 1, 3, 4, 5, 6)
+    kept.wal(2, ahead_h=8760)
+    with clock.use(FakeClock(at(7))):
+        yield ids
+
+
+def test_a_restore_is_not_misled_by_a_backup_from_the_future(kept, misdated):
+    found = catalog.read(kept)
+
+    assert (found.choose().id, found.choose().until) == (misdated[2], at(7))
+    assert found.get(misdated[0]).until == at(7)
+    assert found.choose(at(1.5)).id == misdated[0]
+    with pytest.raises(BackupError, match="clock was set back"):
+        found.choose(at(4.5))
+
+
+def test_a_backup_from_the_future_stays_until_it_is_replaced_and_displaces_none(kept, misdated):
+    assert set(kept.expire(at(7), keep_at_most=2)) == set(misdated)
+    assert kept.expire(at(7), keep_at_most=1) == [misdated[2]]
+    assert sum(name.startswith("wal-") for name in kept.files) == 3
+
+
+def test_a_backup_under_a_clock_that_is_behind_expires_no_other(kept):
+    kept.backup(0)
+    kept.wal(0)
+    kept.backup(3, ahead_h=-8760)
+    kept.wal(1, 2, 3, ahead_h=-8760)
+    files = set(kept.files)
+
+    for now in (at(4 - 8760), at(4)):
+        kept.expire(now)
+        assert set(kept.files) == files

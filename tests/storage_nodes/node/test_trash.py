@@ -4,6 +4,7 @@ import errno
 import os
 from collections.abc import Iterator
 from dataclasses import replace
+from datetime import timedelta
 from pathlib import Path
 from typing import Any
 from uuid import UUID
@@ -258,3 +259,18 @@ def test_a_backup_file_is_no_shard_and_bypasses_the_trash(on_disk):
     assert (on_disk.drive.stat(name), on_disk.drive.trash(name)) == (None, False)
     with pytest.raises(ValueError, match="not the name"):
         BackupName.parse("../base-1.bak")
+
+
+@pytest.mark.parametrize("days", [365, -365])
+@pytest.mark.parametrize("restarts", [False, True])
+def test_a_wrong_clock_neither_empties_the_trash_nor_keeps_it(on_disk, time, days, restarts):
+    fill(on_disk, time)
+    time.set(clock.now() + timedelta(days=days))
+    if restarts:
+        on_disk.restart()
+    on_disk.drive.tend_trash(sharers=1)
+    assert left(on_disk) == NAMES
+
+    time.advance(DAY_S)
+    on_disk.drive.tend_trash(sharers=1)
+    assert left(on_disk) == []

@@ -6,7 +6,7 @@ from collections.abc import Iterator
 from datetime import timedelta
 from typing import Any
 
-from objstore_core.base import clock
+from objstore_core.jobs import trusted_clock
 from objstore_core.jobs.catalogue import SWEEP_SESSIONS
 from objstore_core.jobs.step import Step
 from objstore_core.tenants.iam.models import IamSession
@@ -23,7 +23,7 @@ KEPT = timedelta(days=1)
 def sweep_sessions(subject: str, cursor: Any, context: Context) -> Iterator[Step]:
     if (here := membership.load()) is not None and not here.is_directory:
         return
-    expired = IamSession.objects.filter(expires_at__lt=clock.now() - KEPT)
+    expired = IamSession.objects.filter(expires_at__lt=trusted_clock.now() - KEPT)
     deleted = cursor or 0
     while batch := list(expired.values_list("pk", flat=True)[:BATCH]):
         deleted += IamSession.objects.filter(pk__in=batch).delete()[0]

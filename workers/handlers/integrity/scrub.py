@@ -56,7 +56,8 @@ def scrub(subject: str, cursor: Any, context: Context) -> Iterator[Step]:
         _include_remote_copies(subject, full=bool(context.detail.get("full")))
     condition, *params = _selection(subject, full=bool(context.detail.get("full")))
     states = "state IN ('open', 'sealed', 'stored')" if subject else AT_REST
-    selection = (f"{states} AND created <= %s AND {condition}", began, *params)
+    is_earlier = "(created <= %s OR created > clock_timestamp())"
+    selection = (f"{states} AND {is_earlier} AND {condition}", began, *params)
     cursor = cursor or {
         "began": began,
         "after": None,
@@ -92,7 +93,10 @@ def _selection(subject: str, *, full: bool) -> tuple[Any, ...]:
     if full:
         return ("true",)
     due_after = timedelta(seconds=config().jobs.scrub_period_s * 2 / 3)
-    return f"{checks.LAST_CHECK} < clock_timestamp() - %s", due_after
+    return (
+        f"{checks.LAST_CHECK} NOT BETWEEN clock_timestamp() - %s AND clock_timestamp()",
+        due_after,
+    )
 
 
 def _scrub_segment(row: SegmentRow, here: Storage) -> None:

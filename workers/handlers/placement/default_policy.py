@@ -137,7 +137,7 @@ class _Scan:
         assert row.policy_changed is not None
         uploads = Upload.objects.filter(bucket_id=row.pk, state="open")
         names = uploads.values_list("storage_policy", flat=True).distinct()
-        return clock.now() - row.policy_changed > SETTLE and not any(
+        return abs(clock.now() - row.policy_changed) > SETTLE and not any(
             self._is_weaker(name, target) for name in names
         )
 

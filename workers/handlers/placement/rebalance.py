@@ -35,7 +35,8 @@ OPEN_RETRY_AFTER = timedelta(seconds=20)
 
 # Fresh copies that are about to be erasure-coded are not worth moving.
 _SETTLED = f"""{AT_REST} AND (state = 'stored' OR starts_with(storage_policy, 'rep-')
-    OR coalesce(sealed_at, created) < now() - interval '10 minutes')"""
+    OR coalesce(sealed_at, created)
+       NOT BETWEEN now() - interval '10 minutes' AND now() + interval '1 hour')"""
 _HELD = f"""
 SELECT drive, sum(size / {NEEDED})::bigint, sum((size / {NEEDED})::float8 ^ 2)
   FROM segment, unnest(drives) AS drive WHERE {_SETTLED} GROUP BY drive

@@ -21,7 +21,7 @@ from objstore_core.base.config import config
 from objstore_core.base.errors import StoreError
 from objstore_core.base.failpoints import declare
 from objstore_core.django_helpers import statements
-from objstore_core.jobs import control
+from objstore_core.jobs import control, trusted_clock
 from objstore_core.jobs.catalogue import COLLECT, ENCODE, REPAIR
 from objstore_core.jobs.enqueue import enqueue
 from objstore_core.jobs.step import NotYet, Step
@@ -177,7 +177,7 @@ def _empty(here: Storage) -> Iterator[str | None]:
             run(
                 garbage.empty(
                     store,
-                    keep_s=jobs.trash_s,
+                    keep_s=jobs.trash_s + trusted_clock.doubt_s(),
                     least_s=min(LEAST_IN_TRASH_S, jobs.trash_s),
                     fraction=jobs.trash_fraction,
                 )
@@ -207,7 +207,8 @@ def _scan(drive: int, cursor: Any, here: Storage) -> Iterator[Step]:
                     "the drive may have data that the database lacks", after_s=AGAIN_AFTER_S
                 )
             strangers = orphans.among(drive, page)
-            orphans.retire(drive, run(garbage.untouched(store, strangers, ORPHAN_AGE_S)))
+            age_s = ORPHAN_AGE_S + trusted_clock.doubt_s()
+            orphans.retire(drive, run(garbage.untouched(store, strangers, age_s)))
             done, after = done + len(page), str(ShardName(*page[-1]))
             yield Step(done=done, cursor=[done, after])
     except (StoreError, OSError) as why:

@@ -180,7 +180,7 @@ def _with_neighbours(row: SegmentRow) -> list[SegmentRow]:
 
 def _has_waited(row: SegmentRow) -> bool:
     since = row.sealed_at
-    return since is not None and clock.now() - since > timedelta(seconds=GATHERER_HAS_S)
+    return since is not None and abs(clock.now() - since) > timedelta(seconds=GATHERER_HAS_S)
 
 
 def _drives(segment_id: UUID, wanted: StoragePolicy, here: Storage) -> list[int]:

@@ -91,7 +91,7 @@ def _compact(phase: _Phase) -> Iterator[UUID]:
     after = phase.after
     while True:
         # Only segments from before this phase, once the uploads that share them have committed.
-        age = statements.one("SELECT clock_timestamp() - %s::timestamptz", phase.began)
+        age = abs(statements.one("SELECT clock_timestamp() - %s::timestamptz", phase.began))
         if age.total_seconds() < min(WAIT_S, config().jobs.compact_after_s):
             raise NotYet("waiting for uploads to commit", after_s=WAIT_S)
         last, sparse = rewrite.sparse(

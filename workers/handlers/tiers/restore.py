@@ -20,7 +20,8 @@ from workers.runtime.registry import handles
 
 _IS_DUE = (
     f"{RESTORING} AND"
-    " coalesce((tiering ->> 'restored_until')::bigint, 0) <= extract(epoch FROM now())"
+    " coalesce((tiering ->> 'restored_until')::bigint, 0)"
+    " <= extract(epoch FROM (SELECT trusted_time(now())))"
 )
 _TIER = f"CASE WHEN tiering ? 'copy' THEN storage_class ELSE '{moving.LOCAL}' END"
 

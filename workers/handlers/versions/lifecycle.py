@@ -48,8 +48,10 @@ def lifecycle(subject: str, cursor: Any, context: Context) -> Iterator[Step]:
     wait_if_held()
     if "version_age" in indexes.missing():
         raise NotYet("waiting for the indexes job", after_s=60)
-    now = statements.one("SELECT clock_timestamp()")
+    now = statements.one("SELECT trusted_time(clock_timestamp())")
     state = _Cursor(**cursor) if cursor else _Cursor(now.isoformat(), _estimate(now))
+    if datetime.fromisoformat(state.now) > now:  # the clock was set back during the pass
+        state.now = now.isoformat()
     row = _buckets().filter(name__gte=state.bucket).first()
     while row is not None:
         try:

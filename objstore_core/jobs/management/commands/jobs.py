@@ -1,4 +1,4 @@
-"""`manage.py jobs list|show|run|pause|resume|cancel|retry|families|set`."""
+"""`manage.py jobs list|show|run|pause|resume|cancel|retry|families|set|trust-clock`."""
 
 from __future__ import annotations
 
@@ -71,6 +71,11 @@ class Command(NounCommand):
         run.add_argument("family", choices=passes.runnable(), help="The job type.")
         run.add_argument("--wait", action="store_true", help="Show its progress until it is done.")
         self.verb("families", self.families, "List the job types and their backlog.")
+        self.verb(
+            "trust-clock",
+            self.trust_clock,
+            "Confirm that the clock is right after a jump or shutdown, so that expiry follows it.",
+        )
         setting = self.verb("set", self.set, "Override a job type's interval and throttle.")
         setting.add_argument("family", choices=sorted(FAMILIES), help="The job type.")
         for name, kind, says in SETTINGS:
@@ -126,6 +131,9 @@ class Command(NounCommand):
         return [
             _family(name, counts, set_by_hand.get(name, JobFamily(name=name))) for name in FAMILIES
         ]
+
+    def trust_clock(self, options: Options) -> Answer:
+        return {"accepted_jump_s": round(control.trust_clock(ACTOR))}
 
     def set(self, options: Options) -> Answer:
         given = {name: options[name] for name, *_ in SETTINGS if name in options}

@@ -3,15 +3,17 @@
 import json
 from contextlib import suppress
 from datetime import UTC, datetime, timedelta
+from uuid import UUID
 
 import pytest
-from django.db import transaction
+from django.db import DatabaseError, transaction
 from django.db.models import F
 
 from benchmarks.lifecycle import FILL
 from buckets import control
 from buckets.configuration.lifecycle import LifecycleConfiguration, LifecycleRule, VersionRetention
 from buckets.configuration.mfa_delete import MfaDelete
+from objects.maintenance.stale_uploads import stale_uploads
 from objects.models import Upload, Version
 from objects.services.lifecycle import selection
 from objects.services.lifecycle.actions import plan
@@ -21,6 +23,8 @@ from objstore_core.base import clock
 from objstore_core.base.errors import StaleRevision
 from objstore_core.base.names import random_hex
 from objstore_core.django_helpers import statements
+from objstore_core.jobs import trusted_clock
+from objstore_core.jobs.models import ClockState
 from objstore_core.jobs.step import NotYet
 from tests.support.commands import run_json
 from tests.support.holds import held
@@ -257,3 +261,41 @@ def test_a_rule_that_a_merge_left_spares_segments_under_mfa_delete(bucket, house
     bucket.age(5)
     monkeypatch.setattr("buckets.configuration.bucket.refuse_deleting", lambda document: None)
     assert bucket.apply(rules(noncurrent_days=1)) == [("a", 2), ("a", 1)]
+
+
+@pytest.fixture(params=["unnoticed", "recorded"])
+def skipped_year(house, request):
+    ClockState.objects.create(id=1, seen=clock.now() - timedelta(days=365))
+    if request.param == "recorded":
+        trusted_clock.observe()
+    yield
+    ClockState.objects.all().delete()
+
+
+def test_only_what_was_due_before_a_jump_of_the_clock_expires(bucket, skipped_year):
+    bucket.ask("PUT", "due", 1)
+    bucket.age(40)
+    bucket.ask("PUT", "recent", 2)
+    bucket.ask("POST", "upload?uploads")
+    bucket.age(365)
+    upload = Upload.objects.get(bucket_id=bucket.id).id
+
+    assert bucket.apply(rules(expiration_days=30)) == [("recent", 2)]
+    assert upload not in stale_uploads(86_400, UUID(int=0), 100)
+
+    run_json("jobs", "trust-clock")
+    assert bucket.apply(rules(expiration_days=30)) == []
+    assert upload in stale_uploads(86_400, UUID(int=0), 100)
+
+
+def test_a_jump_of_the_clock_ends_no_retention(house, bucket, skipped_year):
+    bucket.ask("PUT", "locked", 1)
+    bucket.versions.update(lock_mode="COMPLIANCE", lock_until=clock.now() - timedelta(days=300))
+    delete = (house.owner, "DELETE", f"/{bucket.name}/locked?versionId=null")
+
+    assert house.ask(*delete).status == 403
+    with pytest.raises(DatabaseError, match="version is locked"):
+        bucket.versions.update(lock_mode=None, lock_until=None)
+
+    trusted_clock.trust()
+    assert house.ask(*delete).status == 204
