@@ -141,7 +141,7 @@ cluster-test: venv ## As root: three hosts that are killed, cut off and wiped un
 deploy-check: venv ## Try the files in deploy/; needs root, and Debian's prometheus, pgbackrest, nginx and gettext-base
 	$(PYTHON) -m pytest --timeout 900 tests/deploy/check_files.py tests/deploy/check_dashboard.py tests/deploy/check_own_servers.py
 
-image-test: venv ## As root: build the Dockerfile's steps with debootstrap, and run the result under bubblewrap
+image-test: venv ## As root: build the image with Podman, and test it in containers
 	$(PYTHON) -m tests.image.build
 	$(PYTHON) -m pytest --timeout 900 $(ARGS) tests/image/check_image.py
 

@@ -1,115 +1,66 @@
-"""`python -m tests.image.build`: carry out the Dockerfile in a directory, under bubblewrap.
+"""`python -m tests.image.build`: build the Dockerfile with Podman, without pulling an image.
 
-Debian with its own Python stands in for the base image.
+Debian with its own Python is imported under the base image's name, and kept for later builds.
+Podman gets a separate storage directory, so that no other build mistakes it for the real image.
 """
 
-import json
 import os
-import shlex
+import resource
 import shutil
 import subprocess
-from dataclasses import asdict, dataclass, field
-from fnmatch import fnmatch
+import tempfile
 from pathlib import Path
-from string import Template
 
-REPOSITORY = Path(__file__).resolve().parents[2]
-PLACE = Path(os.environ.get("IMAGE_DIR") or REPOSITORY / ".venv" / "image")
+from tests.support.repository import REPOSITORY
+
+PLACE = Path(os.environ.get("IMAGE_DIR") or REPOSITORY / ".venv" / "image").resolve()
+BASE, IMAGE = "docker.io/library/python:3.12-slim", "localhost/objstore:test"
 PATH = "/usr/local/bin:/usr/local/sbin:/usr/sbin:/usr/bin:/sbin:/bin"
 CA_BUNDLE = "/etc/ssl/certs/ca-certificates.crt"
+MAX_ULIMIT = 16_384
+# These options also work on a machine without systemd.
+PODMAN = [
+    *("podman", "--runtime=runc", "--cgroup-manager=cgroupfs", "--events-backend=file"),
+    *(f"--root={PLACE}/storage", "--runroot=/run/objstore-image", "--storage-driver=overlay"),
+]
 
 
-@dataclass
-class Image:
-    """One stage. Each instruction that the Dockerfile may use is a method."""
-
-    root: str
-    variables: dict = field(default_factory=lambda: {"PATH": PATH})
-    arguments: dict = field(default_factory=dict)
-    directory: str = "/"
-    entry: list = field(default_factory=list)
-    command: list = field(default_factory=list)
-
-    @classmethod
-    def load(cls):
-        return cls(**json.loads((PLACE / "image.json").read_text()))
-
-    def path(self, inside):
-        return Path(self.root + os.path.join(self.directory, inside))
-
-    def do_workdir(self, text):
-        self.directory = text
-        self.path(".").mkdir(parents=True, exist_ok=True)
-
-    def do_arg(self, text):
-        self.arguments.update([text.split("=", 1)])
-
-    def do_env(self, text):
-        words = shlex.split(Template(text).substitute(self.variables))
-        self.variables.update(word.split("=", 1) for word in words)
-
-    def do_entrypoint(self, text):
-        self.entry = json.loads(text)
-
-    def do_cmd(self, text):
-        self.command = json.loads(text)
-
-    def do_copy(self, text):
-        *options, source, target = text.split()
-        if options:
-            stage = PLACE / options[0].removeprefix("--from=")
-            subprocess.run(["cp", "-alT", f"{stage}{source}", self.path(target)], check=True)
-        elif (REPOSITORY / source).is_dir():
-            shutil.copytree(REPOSITORY / source, self.path(target), symlinks=True, ignore=_ignored)
-        else:
-            shutil.copy(REPOSITORY / source, self.path(target))
-
-    def do_run(self, text):
-        """With this machine's name servers, proxies and certificate authorities."""
-        network = {
-            k: v for k, v in os.environ.items() if k.upper().endswith(("_PROXY", "INDEX_URL"))
-        }
-        network |= dict.fromkeys(("PIP_CERT", "SSL_CERT_FILE"), "/run/ca.pem")
-        command = ["bwrap", "--bind", self.root, "/", "--dev", "/dev", "--proc", "/proc"]
-        command += ["--tmpfs", "/run", "--ro-bind", CA_BUNDLE, "/run/ca.pem"]
-        command += ["--ro-bind", "/etc/resolv.conf", "/etc/resolv.conf", "--chdir", self.directory]
-        command += ["--unshare-pid", "--die-with-parent", "/bin/sh", "-c", text]
-        variables = {"HOME": "/root", **network, **self.arguments, **self.variables}
-        subprocess.run(command, env=variables, check=True)
+def podman(*arguments, check=True, **options):
+    return subprocess.run([*PODMAN, *map(str, arguments)], check=check, text=True, **options)
 
 
-def _ignored(directory, names):
-    patterns = (REPOSITORY / ".dockerignore").read_text().split()
-    if Path(directory) != REPOSITORY:
-        patterns = [one for one in patterns if one.startswith("**/")]
-    return [name for name in names if any(fnmatch(name, p.removeprefix("**/")) for p in patterns)]
+def common_options():
+    """For `build` and `create`. Podman's default limits may be above this machine's."""
+    limits = {"nofile": resource.RLIMIT_NOFILE, "nproc": resource.RLIMIT_NPROC}
+    options = ["--pull=never", "--network=host"]
+    for name, kind in limits.items():
+        hard = resource.getrlimit(kind)[1]
+        options.append(f"--ulimit={name}={hard if 0 < hard < MAX_ULIMIT else MAX_ULIMIT}")
+    return options
 
 
-def _new_stage(name):
-    base, root = PLACE / "base", PLACE / name
-    shutil.rmtree(root, ignore_errors=True)
-    if not base.exists():
+def import_base():
+    """The image trusts this machine's certificate authorities, which a package mirror may need."""
+    with tempfile.TemporaryDirectory(dir=PLACE) as directory:
+        root, archive = Path(directory, "root"), Path(directory, "base.tar")
         packages = "--include=python3,python3-venv,ca-certificates,netbase,tzdata"
         subprocess.run(["debootstrap", "--variant=minbase", packages, "bookworm", root], check=True)
-        root.rename(base)
-    subprocess.run(["cp", "-a", base, root], check=True)
-    (root / "usr/local/bin/python").symlink_to("/usr/bin/python3")
-    (root / "etc/hosts").write_text("127.0.0.1 localhost minio\n::1 localhost\n")
-    for file in (root / "usr/lib").rglob("*.pyc"):  # the real base image has no bytecode either
-        file.unlink()
-    return Image(str(root))
+        (root / "usr/local/bin/python").symlink_to("/usr/bin/python3")
+        shutil.copy(CA_BUNDLE, f"{root}{CA_BUNDLE}")
+        # The real base image has no bytecode either.
+        excluded = ("--exclude=*.pyc", "--exclude=*.deb")
+        subprocess.run(["tar", *excluded, "-cf", archive, "-C", root, "."], check=True)
+        variables = {"PATH": PATH, "PIP_CERT": CA_BUNDLE, "SSL_CERT_FILE": CA_BUNDLE}
+        changes = [f"--change=ENV {name}={value}" for name, value in variables.items()]
+        podman("import", *changes, archive, BASE)
 
 
 def build():
     PLACE.mkdir(parents=True, exist_ok=True)
-    (PLACE / "image.json").unlink(missing_ok=True)
-    for line in (REPOSITORY / "Dockerfile").read_text().replace("\\\n", "").splitlines():
-        instruction, _, text = line.partition(" ")
-        if instruction == "FROM":
-            image = _new_stage(text.partition(" AS ")[2] or "final")
-        elif instruction not in ("", "#", "EXPOSE"):
-            getattr(image, f"do_{instruction.lower()}")(text)
-    (PLACE / "image.json").write_text(json.dumps(asdict(image)))
+    if podman("image", "exists", BASE, check=False).returncode != 0:
+        import_base()
+    podman("build", *common_options(), "--layers=false", f"--tag={IMAGE}", REPOSITORY)
+    podman("image", "prune", "--force")
 
 
 if __name__ == "__main__":

@@ -11,10 +11,11 @@ import requests
 import yaml
 from botocore.exceptions import BotoCoreError, ClientError
 
-from tests.image.build import REPOSITORY, Image
+from tests.image.build import podman
 from tests.image.container import Container
 from tests.support.accounts import client_for
 from tests.support.local_store import wait_for
+from tests.support.repository import REPOSITORY
 
 KEY = ("owner", "owners-password")
 ROOT = {"MINIO_ROOT_USER": KEY[0], "MINIO_ROOT_PASSWORD": KEY[1]}
@@ -51,7 +52,7 @@ def test_a_shell_makes_a_bucket_and_a_browser_uploads_for_the_region_auto(volume
         answer = requests.put(auto.presigned_put_object("files", "first"), b"png", headers=PAGE)
         assert answer.headers["Access-Control-Allow-Origin"] in ("*", PAGE["Origin"])
         assert read() == b"png"
-        assert container.processes()[0].uids() == (900, 900, 900)
+        assert container.main_process().uids() == (900, 900, 900)
         assert container.stop() == 0
 
 
@@ -119,7 +120,7 @@ def test_a_bind_mount_stays_its_owners_and_a_second_container_makes_the_bucket(v
     with server(volume, "server --console-address :9001 /data") as container:
         container.wait_until_healthy()
         with Container([script], entry=["sh", "-ec"], volumes={}, variables={}) as second:
-            assert second.sandbox.wait(120) == 0
+            assert second.wait() == 0
         upload()
     assert [(volume / name).stat().st_uid for name in (".", "keys", ".gitkeep")] == [1000, 1000, 0]
 
@@ -210,14 +211,14 @@ def test_two_servers_that_start_together_name_only_their_address(volume):
 
 def test_a_user_who_cannot_write_to_the_volume_is_told_so(volume):
     with server(volume, user=(23456, 23456)) as container:
-        assert container.sandbox.wait(120) == 1
+        assert container.wait() == 1
         assert "User 23456 cannot write to /data" in container.output()
 
 
 def test_minios_data_keeps_its_owner(volume):
     (volume / ".minio.sys").mkdir()
     with server(volume) as container:
-        assert container.sandbox.wait(120) == 1
+        assert container.wait() == 1
     assert (os.listdir(volume), volume.stat().st_uid) == ([".minio.sys"], 0)
 
 
@@ -234,10 +235,28 @@ def test_a_single_role_runs_as_the_images_user(volume, way):
         wait_for((volume / "run/roles/metrics").exists, "the role", tail=container.output)
         check = ("curl", "-f", "http://127.0.0.1:9091/health")
         wait_for(lambda: container.execute(*check).returncode == 0, "the metrics port")
-        assert container.processes()[0].uids() == (900, 900, 900)
+        assert container.main_process().uids() == (900, 900, 900)
 
 
 def test_the_standard_library_and_the_packages_have_bytecode():
-    root = Image.load().path("/")
-    for package in ("usr/lib/*/asyncio", "opt/objstore/.venv/lib/*/site-packages/objstore_site"):
-        assert list(root.glob(f"{package}/__pycache__/__init__.*.pyc")), package
+    packages = ("/usr/lib/*/asyncio", "/opt/objstore/.venv/lib/*/site-packages/objstore_site")
+    script = "; ".join(f"ls {package}/__pycache__/__init__.*.pyc" for package in packages)
+    with Container([script], entry=["sh", "-ec"], volumes={}, variables={}) as container:
+        assert container.wait() == 0
+
+
+def test_a_named_volume_survives_a_kill_and_an_export_into_another(named_volumes, tmp_path):
+    original, copy = named_volumes
+    with server(original, variables=WITH_BUCKET) as container:
+        container.wait_until_healthy()
+        upload(ServerSideEncryption="AES256")
+        container.kill_and_start()
+        container.wait_until_healthy()
+        assert read() == b"kept"
+        assert container.stop() == 0
+    podman("volume", "export", "--output", tmp_path / "volume.tar", original)
+    podman("volume", "import", copy, tmp_path / "volume.tar")
+    with server(copy) as container:
+        container.wait_until_healthy()
+        assert read() == b"kept"
+        upload()

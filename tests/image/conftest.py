@@ -6,6 +6,8 @@ import subprocess
 
 import pytest
 
+from tests.image.build import podman
+
 NEW_MOUNTS_AND_NETWORK = 0x20000 | 0x40000000
 
 
@@ -26,3 +28,11 @@ def volume(tmp_path):
     for log in path.glob("**/logs/*.log"):
         print(f"--- {log.name}\n{log.read_text(errors='replace')[-600:]}")
     subprocess.run(["umount", "--lazy", path], check=True)
+
+
+@pytest.fixture
+def named_volumes():
+    """The names of two empty Podman volumes."""
+    names = [podman("volume", "create", capture_output=True).stdout.strip() for _ in range(2)]
+    yield names
+    podman("volume", "rm", "--force", *names)
