@@ -14,7 +14,7 @@ from objstore_core.django_helpers.admin_base import KeptAdmin, ReadOnlyAdmin, ac
 from objstore_core.django_helpers.admin_lists import KnownValues, LongList
 from objstore_core.jobs import control
 from objstore_core.jobs.catalogue import FAMILIES
-from objstore_core.jobs.models import DatabaseDisk, Job, JobDone, JobFamily
+from objstore_core.jobs.models import ClockState, DatabaseDisk, Job, JobDone, JobFamily
 
 
 class FamilyFilter(KnownValues):
@@ -108,6 +108,12 @@ class DatabaseDiskAdmin(ReadOnlyAdmin):
     list_display = ("name", "state", "free_bytes", "size_bytes", "is_standby", "measured")
     search_fields = ("name",)
     ordering = ("name",)
+
+
+@admin.register(ClockState)
+class ClockStateAdmin(ReadOnlyAdmin):
+    list_display = ("seen", "jumps")
+    ordering = ("id",)
 
 
 def __getattr__(name: str) -> object:
