@@ -23,6 +23,7 @@ from objstore_site.command_line import catalogue, guard
 from objstore_site.hosts import membership
 from objstore_site.recovery import last_run
 from objstore_site.running import reach_running_store
+from objstore_site.startup import copies
 
 # What needs no database.
 OFFLINE = {
@@ -65,6 +66,8 @@ def main() -> None:
         membership.apply()
         if sys.argv[1:2] == ["backup"] and membership.read(config().home) is None:
             last_run.apply()
+        if sys.argv[1:3] != ["keys", "export"]:
+            copies.refuse_shared_servers(config())
         if not STOPPED & set(sys.argv[1:2]):
             reach_running_store()
         _refuse_without_store(sys.argv[1:])

@@ -23,13 +23,15 @@ from objstore_core.base.errors import ConfigurationError
 from objstore_core.base.isolation import python_command
 from objstore_core.base.observability import logs
 from objstore_core.base.settings.flags import consume_flags, settings_parser
+from objstore_site import locks
 from objstore_site.hosts import membership
 from objstore_site.local import privileges
-from objstore_site.local.drives import node_drives, remembered_drives
+from objstore_site.local.drives import all_drives, node_drives, remembered_drives
 from objstore_site.processes import listeners, worker_pools
 from objstore_site.processes.readiness import announce
 from objstore_site.processes.usable import refuse_unusable_settings
 from objstore_site.running import reach_running_store
+from objstore_site.startup import copies
 from storage_nodes.node import added_drives
 
 # Background work yields to the data path where Linux compares processes. Where it compares sessions
@@ -76,6 +78,8 @@ def node(arguments: argparse.Namespace) -> None:
     port = settings.port + arguments.number - 1
     own_name = membership.node_name(config().home, arguments.number)
     name = arguments.node or arguments.name or own_name
+    if copies.find(config().home) and not locks.is_locked(locks.runner_lock(config().home)):
+        copies.own_drives(config().home, all_drives(config().home))
     paths = node_drives(config(), arguments.number)
     if registered := added_drives.read(config().home / "nodes" / name):
         is_set_up = remembered_drives(config().home) or any(path.exists() for path in paths)
@@ -133,6 +137,7 @@ def main(argv: Sequence[str] | None = None) -> None:
     try:
         consume_flags(given)
         membership.apply()
+        copies.refuse_shared_servers(config())
         reach_running_store()
         # Roles that become another program, or fork workers, hand the addresses on.
         default_environment("DATABASE_URL", config().database.url)

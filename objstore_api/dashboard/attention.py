@@ -10,7 +10,7 @@ from typing import Any
 
 from objects.models import RemoteCopy
 from objects.services.reports import availability
-from objstore_core.base import clock
+from objstore_core.base import clock, notices
 from objstore_core.base.config import config
 from objstore_core.base.db.standbys import STANDBYS, Standbys
 from objstore_core.base.wording import counted
@@ -26,10 +26,18 @@ from objstore_features.identity import status as identity_status
 from objstore_features.namespace import membership
 from objstore_features.namespace import status as namespace_status
 from objstore_features.replication.models import Link
-from storage_nodes.cluster import database_disks, default_policy, exposure, holds, survey
+from storage_nodes.cluster import (
+    database_disks,
+    default_policy,
+    exposure,
+    holds,
+    replacement,
+    survey,
+)
 from storage_nodes.cluster.capacity import is_full
 from storage_nodes.cluster.placement import in_group
 from storage_nodes.cluster.redundancy import LOST
+from storage_nodes.cluster.status_text import unreadable_advice
 from storage_nodes.cluster.tolerance import tolerance
 from storage_nodes.models import Drive, Node
 from storage_nodes.policy import policy
@@ -61,6 +69,7 @@ def health(forecast: capacity.Forecast | None) -> Health:
     findings = [*_hardware(), *_space(forecast), *(_data(measured) if measured else ()), *_work()]
     service = availability.current()
     findings += [
+        *_notices(),
         *_shared_disks(),
         *_service(service),
         *_database_disks(),
@@ -94,6 +103,12 @@ def _clock() -> Iterator[Finding]:
         yield Finding(f"{hold.problem} {hold.fix}".replace("`", ""), "See the jobs", "/ui/jobs/")
 
 
+def _notices() -> Iterator[Finding]:
+    for topic, one in notices.read(config().home).items():
+        if topic != notices.START:
+            yield Finding(str(one).replace("`", ""), "See the drives", _CLUSTER, one.is_critical)
+
+
 def _identity_sources() -> Iterator[Finding]:
     for name, problem in identity_status.problems():
         text = f"The people of {name} cannot all be checked, and keep their access. {problem}"
@@ -118,9 +133,10 @@ def _hardware() -> Iterator[Finding]:
         if drive.drained_at:
             yield Finding(f"Drive {drive.pk} is drained.", "Remove it", url)
         elif drive.state in (Drive.State.GONE, Drive.State.FENCED):
-            yield Finding(
-                f"Drive {drive.pk} is {drive.state}. {drive.reason}", "Restore or remove it", url
-            )
+            _, fix = replacement.advice(drive.pk, drive.path, drive.state, drive.reason)
+            cause = f"{drive.path}: {drive.reason}".rstrip(": .")
+            text = f"Drive {drive.pk} is {drive.state}. {cause}. {fix}".replace("`", "")
+            yield Finding(text, "Restore or remove it", url)
     standbys = Standbys(*statements.rows(STANDBYS)[0])
     if standbys.blocks_writes:
         yield Finding(
@@ -198,9 +214,12 @@ def _space(forecast: capacity.Forecast | None) -> Iterator[Finding]:
 def _data(measured: dict[str, Any]) -> Iterator[Finding]:
     levels, scrub = measured["stored"]["levels"], measured["scrub"]
     if count := sum(one["segments"] for one in levels if one["drives"] < 0):
-        yield Finding(
-            f"{counted(count, 'segment')} cannot be read.", "Bring drives back", _CLUSTER, True
+        states = Drive.objects.exclude(state=Drive.State.REMOVED).values_list(
+            "state", "node__state"
         )
+        is_down = any(own == Drive.State.GONE or node == Node.State.DOWN for own, node in states)
+        text = " ".join(unreadable_advice(count, are_drives_down=is_down)).replace("`", "")
+        yield Finding(text, "Bring drives back" if is_down else "See the drives", _CLUSTER, True)
     if count := sum(one["segments"] for one in levels if one["degraded"] and one["drives"] >= 0):
         yield Finding(
             f"Redundancy is reduced for {counted(count, 'segment')}.",

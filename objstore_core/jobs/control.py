@@ -13,6 +13,8 @@ from uuid import UUID
 from django.db import connection, transaction
 from django.db.models.functions import Now
 
+from objstore_core.base import notices
+from objstore_core.base.config import config
 from objstore_core.django_helpers import statements, trail
 from objstore_core.jobs import queries, trusted_clock
 from objstore_core.jobs.catalogue import FAMILIES, Family
@@ -108,6 +110,8 @@ def pause_family(name: str, actor: str = "") -> None:
 def resume_family(name: str, actor: str = "") -> None:
     """Let a paused family go on."""
     _set(name, actor, "family.resume", paused=False)
+    if not JobFamily.objects.filter(paused=True).exists():
+        notices.post(config().home, notices.COPY, None)
     _told(1)
 
 

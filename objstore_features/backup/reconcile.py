@@ -138,17 +138,27 @@ def reconcile(
             notes=[note.replace("in the journal", "in the backup") for note in report.notes],
         )
         versions = asyncio.run(_lost_remote_copies(connection, outcome))
-        lost = {"segments": segments, "versions": versions, "most": MAX_LISTED}
-        for bucket, key, version, is_null, count in connection.execute(_UNREADABLE, lost):
-            version_id = "null" if is_null else version.hex
-            outcome.unreadable.append({"bucket": bucket, "key": key, "version_id": version_id})
-            outcome.unreadable_count = count
+        lost = unreadable(connection, segments, versions)
+        outcome.unreadable, outcome.unreadable_count = lost.unreadable, lost.unreadable_count
         outcome.broken_uploads = connection.execute(_BROKEN_UPLOADS, (segments,)).fetchall()[0][0]
         # What the database does not know of may be the only copy of what it cannot read.
         if may_pause and outcome.is_incomplete:
             outcome.collection_paused = True
             for family in (COLLECT, COLLECT_REMOTE):
                 connection.execute(_PAUSE, (family.name,))
+    return outcome
+
+
+def unreadable(
+    connection: Connection, segments: Sequence[UUID | str], versions: Sequence[UUID] = ()
+) -> Outcome:
+    """Names the versions that need these segments, or the remote copies of these versions."""
+    outcome = Outcome()
+    lost = {"segments": segments, "versions": list(versions), "most": MAX_LISTED}
+    for bucket, key, version, is_null, count in connection.execute(_UNREADABLE, lost):
+        version_id = "null" if is_null else version.hex
+        outcome.unreadable.append({"bucket": bucket, "key": key, "version_id": version_id})
+        outcome.unreadable_count = count
     return outcome
 
 

@@ -8,6 +8,7 @@ import json
 import os
 import unicodedata
 from collections.abc import Mapping
+from dataclasses import dataclass, field
 
 from cryptography.exceptions import InvalidTag
 from cryptography.hazmat.primitives.ciphers.aead import AESGCM
@@ -21,16 +22,49 @@ _HEADER = f"{_NAME} {_VERSION}"
 _SALT, _NONCE, _CHECKSUM = 16, 12, 4
 
 
+@dataclass(frozen=True)
+class DerivedKey:
+    """What scrypt makes of a passphrase. It opens every export that has its salt."""
+
+    salt: bytes
+    key: bytes = field(repr=False)
+
+    @classmethod
+    def of(cls, passphrase: str, salt: bytes = b"") -> DerivedKey:
+        """With a new salt, unless one is given. This takes 128 MiB for a moment."""
+        salt = salt or os.urandom(_SALT)
+        # Keyboards differ in how they compose accented letters.
+        normalized = unicodedata.normalize("NFC", passphrase).encode()
+        return cls(salt, Scrypt(salt=salt, length=32, n=2**17, r=8, p=1).derive(normalized))
+
+    def encrypt(self, files: Mapping[str, str]) -> str:
+        """The text of an export of `files`."""
+        nonce, plain = os.urandom(_NONCE), json.dumps({"files": files}).encode()
+        body = self.salt + nonce + AESGCM(self.key).encrypt(nonce, plain, _HEADER.encode())
+        return f"{_HEADER}\n{base64.encodebytes(body + _checksum(body)).decode()}"
+
+    def decrypt(self, content: bytes) -> dict[str, str]:
+        """The files of an export. Raises `BadFormat`."""
+        _, nonce, sealed = _parse(content)
+        try:
+            plain = AESGCM(self.key).decrypt(nonce, sealed, _HEADER.encode())
+        except InvalidTag:
+            raise BadFormat("The passphrase is wrong.") from None
+        return dict(json.loads(plain)["files"])
+
+
 def encrypt(files: Mapping[str, str], passphrase: str) -> str:
     """The text of an export of `files`, which maps names to their contents."""
-    salt, nonce = os.urandom(_SALT), os.urandom(_NONCE)
-    plain = json.dumps({"files": files}).encode()
-    body = salt + nonce + _cipher(passphrase, salt).encrypt(nonce, plain, _HEADER.encode())
-    return f"{_HEADER}\n{base64.encodebytes(body + _checksum(body)).decode()}"
+    return DerivedKey.of(passphrase).encrypt(files)
 
 
 def decrypt(content: bytes, passphrase: str) -> dict[str, str]:
     """BadFormat says whether the file or the passphrase is wrong."""
+    return DerivedKey.of(passphrase, _parse(content)[0]).decrypt(content)
+
+
+def _parse(content: bytes) -> tuple[bytes, bytes, bytes]:
+    """The salt, the nonce and the ciphertext."""
     header, _, encoded = content.decode("utf-8-sig", "replace").strip().partition("\n")
     if not header.startswith(f"{_NAME} ") or len(content) > MAX_BYTES:
         raise BadFormat("The file was not made by `objstore keys export`.")
@@ -43,18 +77,7 @@ def decrypt(content: bytes, passphrase: str) -> dict[str, str]:
     body, checksum = decoded[:-_CHECKSUM], decoded[-_CHECKSUM:]
     if len(body) < _SALT + _NONCE or checksum != _checksum(body):
         raise BadFormat("The export is damaged. Use another copy.")
-    salt, nonce, sealed = body[:_SALT], body[_SALT : _SALT + _NONCE], body[_SALT + _NONCE :]
-    try:
-        plain = _cipher(passphrase, salt).decrypt(nonce, sealed, _HEADER.encode())
-    except InvalidTag:
-        raise BadFormat("The passphrase is wrong.") from None
-    return dict(json.loads(plain)["files"])
-
-
-def _cipher(passphrase: str, salt: bytes) -> AESGCM:
-    # Keyboards differ in how they compose accented letters.
-    normalized = unicodedata.normalize("NFC", passphrase).encode()
-    return AESGCM(Scrypt(salt=salt, length=32, n=2**17, r=8, p=1).derive(normalized))
+    return body[:_SALT], body[_SALT : _SALT + _NONCE], body[_SALT + _NONCE :]
 
 
 def _checksum(body: bytes) -> bytes:

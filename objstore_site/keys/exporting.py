@@ -7,7 +7,7 @@ import os
 from contextlib import suppress
 from pathlib import Path
 
-from objstore_core.base import clock, key_files
+from objstore_core.base import clock, key_files, notices
 from objstore_core.base.config import Config
 from objstore_core.base.errors import ConfigurationError, InvalidArgument
 from objstore_core.base.io.files import create_durably, replace_durably
@@ -37,7 +37,26 @@ def export_keys(config: Config, target: Path, passphrase: str, *, overwrite: boo
     except OSError as error:
         raise ConfigurationError(f"{target} cannot be written: {error.strerror}.") from None
     _record_export(config, files)
+    notices.post(config.home, notices.KEYS, None)
     return list(files)
+
+
+def store_files(config: Config) -> dict[str, str]:
+    """The contents of an export without this host's own files."""
+    places = {name: path for name, path in _places(config).items() if name not in _HOST_FILES}
+    return {name: text for name, path in places.items() if (text := _read(path)) is not None}
+
+
+def complete_from(config: Config, files: dict[str, str]) -> bool:
+    """Add the missing files and key generations, and replace nothing. False if no key was added."""
+    places = {name: path for name, path in _places(config).items() if name in files}
+    outcomes = {name: _outcome(name, _read(path), files[name]) for name, path in places.items()}
+    wanted = [name for name in places if outcomes[name] in ("restored", "updated")]
+    if not _KINDS.keys() & wanted or any(outcomes[name] == "replaced" for name in _KINDS):
+        return False
+    for name in wanted:
+        _write(places[name], files[name])
+    return True
 
 
 def import_keys(

@@ -16,6 +16,7 @@ from pathlib import Path
 from django.db import DatabaseError, connection
 
 from objstore_core.base import clock, failpoints, key_files
+from objstore_core.base.config import config
 from objstore_core.base.errors import (
     ConfigurationError,
     InvalidArgument,
@@ -28,8 +29,9 @@ from objstore_core.django_helpers import statements
 from objstore_core.django_helpers.commands import ACTOR
 from objstore_core.tenants import audit
 from objstore_core.tenants.keyring import keyring
-from objstore_site.keys import nodes, resealing
+from objstore_site.keys import nodes, on_drives, resealing
 from objstore_site.keys.nodes import NodeState
+from objstore_site.preparation import host
 from storage_nodes.cluster.registration import cluster_key
 from storage_nodes.models import Node
 from storage_nodes.node import capability
@@ -117,7 +119,7 @@ class Rotation:
 
     def _spread(self, keys: KeyFile, *, settle: bool = True) -> None:
         """Return when every node has `keys`."""
-        self._wait(lambda: self._send_to_all(keys))
+        self._wait(lambda: self._send_to_all(keys) + _copy_to_drives())
         if self.kind is Kind.NODE:
             # From now on, a host that has only the old key cannot register.
             Node.objects.update(key_fingerprint=keys.fingerprints[-1])
@@ -236,3 +238,12 @@ def _exclusively() -> Iterator[None]:
     finally:
         with suppress(DatabaseError), connection.cursor() as cursor:
             cursor.execute(f"SELECT pg_advisory_unlock({_LOCK})")
+
+
+def _copy_to_drives() -> list[str]:
+    """A new key must be on the drives before it is used, or the loss of the home would lose it."""
+    if not on_drives.is_enabled(config()):
+        return []
+    drives = host.present_drives(config())
+    is_safe = on_drives.update(config(), drives) >= (2 if drives[1:] else 1)
+    return [] if is_safe else ["Too few of this host's drives took a copy of the keys."]

@@ -7,11 +7,14 @@ import errno
 import importlib
 import os
 import sys
+from contextlib import suppress
 
+from objstore_core.base import notices
 from objstore_core.base.config import apply_flags, config, environment
 from objstore_core.base.errors import ConfigurationError
 from objstore_core.base.settings.flags import read_flags, settings_parser
 from objstore_core.base.settings.sources import RawValue
+from objstore_site import locks
 from objstore_site.hosts import membership, remembered
 from objstore_site.local.complaint import Complaint
 from objstore_site.local.terminal import Terminal
@@ -32,18 +35,26 @@ def main() -> int:
         runner = importlib.import_module("objstore_site.local.runner")
         if runner.run(config(), terminal, arguments.drives, given):
             os.execve(sys.executable, [sys.executable, *sys.orig_argv[1:]], inherited)
-    except Complaint as why:
-        terminal.complain(str(why))
+    except (Complaint, RuntimeError) as why:
+        return refuse(terminal, str(why))
     except ConfigurationError as why:
-        terminal.complain(f"The configuration cannot be used: {why.message}")
+        return refuse(terminal, f"The configuration cannot be used: {why.message}")
     except ModuleNotFoundError as why:
-        terminal.complain(f"The Python package {why.name} is missing. Install objstore again.")
+        return refuse(
+            terminal, f"The Python package {why.name} is missing. Install objstore again."
+        )
     except OSError as why:
-        terminal.complain(_sentence(why))
-    except RuntimeError as why:
-        terminal.complain(str(why))
-    else:
-        return 0
+        return refuse(terminal, _sentence(why))
+    return 0
+
+
+def refuse(terminal: Terminal, reason: str) -> int:
+    """Say why the store does not start, also to a later `objstore status`. Returns 1."""
+    terminal.complain(reason)
+    with suppress(ConfigurationError, OSError):
+        lock = locks.runner_lock(config().home)
+        if not locks.is_locked(lock) or lock.read_text().strip() == str(os.getpid()):
+            notices.post(config().home, notices.START, notices.Notice(reason))
     return 1
 
 

@@ -2,9 +2,9 @@
 
 from __future__ import annotations
 
+from objstore_core.base.complaint import Complaint
 
-class Complaint(Exception):
-    """One clear sentence; the runner prints it and ends with exit code 1."""
+__all__ = ["Complaint", "RestartNeeded"]
 
 
 class RestartNeeded(BaseException):

@@ -15,6 +15,7 @@ from pathlib import Path
 from objstore_core.base.config import Config
 from objstore_core.base.errors import ConfigurationError
 from objstore_core.base.io.files import replace_durably
+from storage_nodes.node import added_drives, probe
 from storage_nodes.node.identity import IDENTITY
 
 _FILE = "drives.json"
@@ -51,6 +52,12 @@ def node_drives(config: Config, number: int) -> list[Path]:
     return [directory / f"drive-{index}" for index in range(1, config.cluster.drives + 1)]
 
 
+def all_drives(home: Path, given: Sequence[Path] = ()) -> list[Path]:
+    """The given or remembered paths, or else those in the home, and the added ones."""
+    paths = given or remembered_drives(home) or sorted(home.glob("drives/*/*"))
+    return list(dict.fromkeys([*paths, *added_drives.of_home(home)]))
+
+
 def validate_drives(home: Path, arguments: Sequence[str]) -> list[Path]:
     """The arguments as absolute paths. Raises `ConfigurationError` without changing anything."""
     if not all(argument.strip() for argument in arguments):
@@ -62,7 +69,14 @@ def validate_drives(home: Path, arguments: Sequence[str]) -> list[Path]:
             f"This store keeps its drives in {home / 'drives'}. Start it without drive paths, or"
             " choose another --home for a new store."
         )
-    resolved = [(path, Path(os.path.realpath(path))) for path in paths]
+    failures = probe.failures(paths)
+    responsive = [path for path in paths if path not in failures]
+    is_store = any(os.path.exists(path / IDENTITY) for path in responsive)
+    for path, why in failures.items():
+        # Without its home, or at new mount points, a store cannot know a failed drive by its path.
+        if path not in remembered and (not is_store or 0 < len(remembered) < len(paths)):
+            raise ConfigurationError(f"{path} cannot be a drive: {why}.")
+    resolved = [(path, Path(os.path.realpath(path))) for path in responsive]
     for (first, inner), (second, outer) in permutations(resolved, 2):
         if inner.is_relative_to(outer):
             raise ConfigurationError(f"The drives {first} and {second} overlap.")

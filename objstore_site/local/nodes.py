@@ -17,9 +17,10 @@ from objstore_site.failover.site import Site
 from objstore_site.hosts import membership, removal
 from objstore_site.local.drives import node_drives, remember_drives, remembered_drives
 from objstore_site.preparation import drive_marks
+from objstore_site.startup import location
 from storage_nodes.cluster import policy_record, registration
 from storage_nodes.models import Drive, Node
-from storage_nodes.node import added_drives
+from storage_nodes.node import added_drives, probe
 from storage_nodes.node.disk import OwnedFd
 from storage_nodes.node.identity import IDENTITY, DriveRefused, read_identity
 from storage_nodes.node.keyfile import load_or_create
@@ -32,9 +33,11 @@ def register_nodes(config: Config, address: str, paths: Sequence[Path], *, actor
     """
     host = membership.read(config.home)
     layout = {1: list(paths)} if paths else _current_layout(config)
+    _follow_moved_drives(paths or remembered_drives(config.home), config)
+    layout = {number: _usable(drives, config) for number, drives in layout.items()}
     for number, drives in layout.items():
         name = membership.node_name(config.home, number)
-        if registration.is_elsewhere(name, drives):
+        if drives and registration.is_elsewhere(name, drives):
             raise CommandError(
                 f"{name} is registered with other drives. Specify those drives or, if"
                 " it belongs to another home, use a separate database or add this node with"
@@ -71,6 +74,38 @@ def register_nodes(config: Config, address: str, paths: Sequence[Path], *, actor
     return [drive.device or 0 for drive in usable]
 
 
+def _usable(paths: Sequence[Path], config: Config) -> list[Path]:
+    """Without the paths that fail or hang, and the bare mount points of disks."""
+    paths = probe.responsive(paths)
+    present = location.formatted(paths)
+    recorded = location.newest([config.home, *present])
+    before = recorded.drives if recorded else {}
+    return [
+        path
+        for path in paths
+        if path in present or not (str(path) in before and before[str(path)].is_unmounted())
+    ]
+
+
+def _follow_moved_drives(paths: Sequence[Path], config: Config) -> None:
+    """If the other drives have new paths, the missing ones get the paths that are left."""
+    rows = Drive.objects.filter(node__name=membership.node_name(config.home))
+    rows = rows.exclude(state=Drive.State.REMOVED).order_by("pk")
+    if not paths or not rows.exists() or not config.nodes.key_file.exists():
+        return
+    found = dict(_identities([*paths, *added_drives.of_home(config.home)], config))
+    moved = {one.path: str(found[one.uuid]) for one in rows if one.uuid in found}
+    if all(old == new for old, new in moved.items()):
+        return
+    free = [str(path) for path in paths if path not in found.values()]
+    missing = [one for one in rows if one.uuid not in found]
+    lost = dict.fromkeys(one.path for one in missing if one.path not in (*moved, *free))
+    unclaimed = [path for path in free if all(one.path != path for one in missing)]
+    moved |= dict(zip(lost, unclaimed, strict=False))
+    for one in missing:
+        rows.filter(pk=one.pk).update(path=moved.get(one.path, one.path))
+
+
 def _current_layout(config: Config) -> dict[int, list[Path]]:
     if remembered := remembered_drives(config.home):
         # The empty mount point of a removed disk becomes a drive only when it is named again.
@@ -80,7 +115,11 @@ def _current_layout(config: Config) -> dict[int, list[Path]]:
         removed = {Path(drive.path) for drive in rows} - _paths_in_use(config)
         return {1: [path for path in remembered if path not in removed]}
     return {
-        number: [path for path in node_drives(config, number) if not _is_left_over(path)]
+        number: [
+            path
+            for path in probe.responsive(node_drives(config, number))
+            if not _is_left_over(path)
+        ]
         for number in range(1, config.cluster.nodes + 1)
     }
 
@@ -102,18 +141,18 @@ def _paths_in_use(config: Config) -> set[Path]:
     return {Path(drive.path) for drive in rows}
 
 
-def _drive_ids(paths: Sequence[Path], config: Config) -> Iterator[UUID]:
+def _identities(paths: Sequence[Path], config: Config) -> Iterator[tuple[UUID, Path]]:
     cluster = load_or_create(config.nodes.key_file).cluster
-    for path in paths:
+    for path in probe.responsive(paths):
         with suppress(OSError, DriveRefused):
             root = OwnedFd(os.open(path, os.O_RDONLY | os.O_DIRECTORY))
-            yield read_identity(root.fd, cluster).drive
+            yield read_identity(root.fd, cluster).drive, path
 
 
 def _refuse_omitted_drives(paths: Sequence[Path], config: Config) -> None:
     # A drive is named by its old path or, at a new mount point, found by its identity.
-    moved = Drive.objects.filter(uuid__in=list(_drive_ids(paths, config)))
     served = {*paths, *added_drives.of_home(config.home)}
+    moved = Drive.objects.filter(uuid__in=list(dict(_identities(list(served), config))))
     if omitted := _paths_in_use(config) - served - {Path(drive.path) for drive in moved}:
         raise CommandError(
             f"The store also uses {', '.join(sorted(map(str, omitted)))}. Name all drives or"

@@ -18,6 +18,7 @@ from objstore_site.local.home import Home
 from objstore_site.local.interpreter import Interpreter, Starter
 from objstore_site.local.marks import MARK
 from objstore_site.local.on_demand import OnDemand, WithSockets
+from objstore_site.local.stages import Stage
 from objstore_site.processes import listeners
 from objstore_site.processes.safety import JOURNAL_WORKERS
 from objstore_site.running import Servers
@@ -54,11 +55,15 @@ class Plan:
         )
         self.fork_server = ForkServer(self._fresh, home.logs / "fork-server.log")
 
-    def preparing(self, drives: Sequence[Path]) -> Child:
+    def preparing(
+        self, drives: Sequence[Path], stage: Stage = Stage.PREPARE, damage: str = ""
+    ) -> Child:
         """Migrations, nodes and drives, the first tenant and the admin; it ends when all is
         there.
         """
-        command = ["objstore_site.manage", "prepare_store", "--nodes"]
+        command = ["objstore_site.manage", "prepare_store", "--nodes", f"--stage={stage}"]
+        if damage:
+            command.append(f"--damage={damage}")
         if drives:
             command += ["--drives", *map(str, drives)]
         return Child("prepare", command, self.fork_server, self._home.logs / "prepare.log", DOORS)

@@ -14,15 +14,15 @@ import re
 import select
 import signal
 import socket
-import subprocess
 from collections.abc import Callable, Sequence
-from contextlib import suppress
 from dataclasses import replace
+from functools import partial
 from pathlib import Path
 from time import monotonic
 from types import FrameType
 from typing import TYPE_CHECKING
 
+from objstore_core.base import notices
 from objstore_core.base.config import Config
 from objstore_core.base.config import config as current_config
 from objstore_core.base.errors import OutdatedDatabase
@@ -32,12 +32,13 @@ from objstore_site.hosts import membership, remembered
 from objstore_site.local import adoption, credentials, marks
 from objstore_site.local.child import Child, shorten
 from objstore_site.local.complaint import Complaint, RestartNeeded
-from objstore_site.local.drives import remembered_drives, validate_drives
+from objstore_site.local.drives import all_drives, remembered_drives, validate_drives
 from objstore_site.local.durability import describe_service
 from objstore_site.local.home import Home
 from objstore_site.local.on_demand import AvailableRoles
 from objstore_site.local.plan import NODES, Plan
 from objstore_site.local.ports import refuse_taken_ports
+from objstore_site.local.preparing import Preparation
 from objstore_site.local.servers import LocalServers
 from objstore_site.local.terminal import Terminal
 from objstore_site.processes import safety
@@ -45,7 +46,9 @@ from objstore_site.processes.readiness import probe_gateway
 from objstore_site.processes.usable import refuse_unusable_settings, refuse_unusable_sftp
 from objstore_site.recovery import last_run
 from objstore_site.running import forget_servers, write_servers
-from storage_nodes.node import system_disk
+from objstore_site.startup import copies, location, missing_home, repairs
+from objstore_site.startup.watching import Watcher
+from storage_nodes.node import probe, system_disk
 
 if TYPE_CHECKING:
     from objstore_site.failover.servers import ClusterServers
@@ -54,6 +57,9 @@ READY_WITHIN_S = 180.0
 # In a cluster, the jobs that would make a gateway ready may have to run on this host.
 BACKGROUND_AFTER_S = 20.0
 REPORT_EVERY_S = 10.0
+# A single store that still has too few drives for writes by then runs without them.
+DEGRADED_AFTER_S = 10.0
+_TOO_FEW_DRIVES = re.compile(r"drives? (active|reachable)")
 PREPARATIONS_IN_A_CLUSTER = 10
 _LOST_DATABASE = re.compile(
     r"database is unreachable|read-only transaction|connection", re.IGNORECASE
@@ -90,6 +96,9 @@ class Runner:
         self.plan: Plan | None = None
         self.children: list[Child] = []
         self._roles = AvailableRoles()
+        self._preparation: Preparation | None = None
+        self._watcher: Watcher | None = None
+        self._may_restart_to_recover = False
         self._stops = 0
         self._interruptible = False
         self._wakeup = -1
@@ -102,6 +111,7 @@ class Runner:
         self.home.prepare()
         self.home.lock()
         self._end_orphans()
+        notices.post(self.home.path, notices.START, None)
         refuse_taken_ports(self.config)
         if given is not None:
             remembered.write(self.home.path, given)
@@ -126,7 +136,7 @@ class Runner:
         terminal, home = self.terminal, self.home
         terminal.say(f"Starting the store in {home.path}")
         is_first_start = not home.credentials.exists()
-        self._warn_of_unlikely_drives()
+        self._check_disks()
         self.servers = self.cluster or LocalServers.of(self.config, home)
         if self.servers.lack_programs():
             terminal.step("servers", "fetching PostgreSQL and Redis from conda-forge")
@@ -135,26 +145,23 @@ class Runner:
             self._join_cluster(self.cluster)
         self.plan = plan = Plan(self.config, home, self.servers.addresses())
         plan.fork_server.begin()  # it loads meanwhile
-        if self.cluster is None:
-            self.servers.start()
+        self._preparation = preparation = Preparation(
+            config=self.config,
+            plan=plan,
+            drives=self.drives,
+            terminal=terminal,
+            keep_servers=partial(self._failing_softly, self.servers.start_again),
+        )
+        if isinstance(self.servers, LocalServers):
+            preparation.start_servers(self.servers)
         write_servers(home.path, self.servers.addresses())
         terminal.step("servers", self.servers.described())
-
-        # Nodes want the key and the drives that the first preparation makes; later they need not
-        # wait, unless the drives may change.
-        nodes_wait = (
-            bool(self.drives)
-            or membership.read(home.path) is not None
-            or not self.config.nodes.key_file.exists()
-        )
-        if not nodes_wait:
-            self._launch(plan.nodes())
         settings = remembered.read(home.path)
-        self._prepare_database(plan.preparing(self.drives))
+        self._prepare_database(preparation)
         if remembered.follow_cluster(settings):
-            plan = self._plan_again(plan)
-        if nodes_wait:
-            self._launch(plan.nodes())
+            preparation.plan = plan = self._plan_again(plan)
+        self._watcher = Watcher(self.config)
+        self._launch(plan.nodes())
         terminal.step("nodes", f"{self.config.cluster.nodes} started")
         self._took_requests = True
         self._launch(plan.doors())
@@ -163,6 +170,7 @@ class Runner:
         self._launch_background(background)
         started = "start on demand" if self.config.cluster.idle_s else "started"
         terminal.step("background", f"workers, console and metrics {started}")
+        self._may_restart_to_recover = OutdatedDatabase().message not in refusal
         if refusal:
             terminal.complain(refusal)
             return
@@ -221,10 +229,14 @@ class Runner:
                 self.terminal.step("cluster", f"waiting for {awaited}")
             self._sleep(0.2)
 
-    def _warn_of_unlikely_drives(self) -> None:
+    def _check_disks(self) -> None:
         """Before anything is formatted. A known drive that is missing is not created again."""
+        if relocation := copies.settle(self.home.path):
+            self.terminal.say(relocation)
+        responsive = probe.responsive(all_drives(self.home.path, self.drives))
+        repairs.repair(self.home, location.formatted(responsive, self.config.nodes.key_file))
         known = remembered_drives(self.home.path)
-        for path in self.drives or known:
+        for path in (one for one in self.drives or known if one in responsive):
             if (path not in known or path.is_dir()) and (warning := system_disk.warning(path)):
                 self.terminal.say(warning)
 
@@ -245,35 +257,18 @@ class Runner:
         self._launch(waiting)
         waiting.clear()
 
-    def _prepare_database(self, preparing: Child) -> None:
-        """A migration takes as long as it takes. One that a failover ends is begun again."""
+    def _prepare_database(self, preparation: Preparation) -> None:
+        """A migration that a failover ends is begun again."""
+        own = self.servers if isinstance(self.servers, LocalServers) else None
         for attempts_left in reversed(range(PREPARATIONS_IN_A_CLUSTER if self.cluster else 1)):
-            if self._run_to_its_end(preparing) == 0:
+            if not (failure := preparation.prepare(own)):
                 break
-            if not (attempts_left and self.cluster and _lost_the_database(preparing)):
-                raise Complaint(f"The database cannot be prepared: {preparing.last_words()}")
+            if not (attempts_left and self.cluster and _LOST_DATABASE.search(failure)):
+                raise Complaint(f"The database cannot be prepared: {failure}")
             self._wait_for_database(self.cluster)
         self.terminal.step("database", "migrated; nodes, drives and access key registered")
-        with suppress(FileNotFoundError):
-            for warning in self.home.warnings.read_text().splitlines():
-                self.terminal.complain(warning)
-
-    def _run_to_its_end(self, preparing: Child) -> int:
-        assert self.servers is not None
-        self._launch([preparing])
-        assert preparing.process is not None
-        if self.plan is not None and not self.home.credentials.exists():
-            self.plan.fork_server.load_rest(wait=False)  # while the schema is created
-        began = report_at = monotonic()
-        while True:
-            with suppress(subprocess.TimeoutExpired):
-                code = preparing.process.wait(LOOK_EVERY_S)
-                self.children.remove(preparing)
-                return code
-            self._failing_softly(self.servers.start_again)
-            if monotonic() > report_at + 3 * REPORT_EVERY_S:
-                report_at = monotonic()
-                self.terminal.step("database", f"still migrating after {report_at - began:.0f} s")
+        for notice in notices.read(self.home.path).values():
+            self.terminal.complain(str(notice))
 
     def _wait_until_ready(self, background: list[Child]) -> str:
         """A host of a cluster waits for the others without a limit, and may start `background`.
@@ -293,6 +288,10 @@ class Runner:
                 return ""
             self._restart_the_dead()
             self._give_up_on_the_hopeless()
+            is_late = monotonic() - deadline + READY_WITHIN_S > DEGRADED_AFTER_S
+            if self.cluster is None and is_late and _TOO_FEW_DRIVES.search(reason):
+                self.terminal.step("gateway", "serves what it can read")
+                return f"The store takes no writes: {reason}. `objstore status` names the drives."
             if self.cluster is None and monotonic() > deadline:
                 raise Complaint(f"The gateway did not become ready: {reason}.")
             if self.cluster and monotonic() - deadline + READY_WITHIN_S > BACKGROUND_AFTER_S:
@@ -315,6 +314,7 @@ class Runner:
     def _supervise(self) -> None:
         while not self._stops:
             self._open_cell_port()
+            self._follow_disks()
             with adoption.reaping_orphan():
                 self._restart_the_dead()
             for child in self.children:
@@ -326,6 +326,19 @@ class Runner:
             must_poll = self.cluster or any(child.start_again_at for child in self.children)
             watched = [one for child in self.children for one in child.descriptors()]
             self._sleep(LOOK_EVERY_S if must_poll else IDLE_LOOK_EVERY_S, watched)
+
+    def _follow_disks(self) -> None:
+        """A disk that is mounted late may be new, or have newer data than the database."""
+        if self._preparation is not None and self._watcher is not None:
+            self._preparation.refresh_if(self._watcher.has_changed)
+        signal_file = self.home.run / notices.OUTDATED_FILE
+        if not (self._may_restart_to_recover and signal_file.exists()):
+            return
+        signal_file.unlink()
+        is_single = membership.read(self.home.path) is None
+        if is_single and OutdatedDatabase().message in _unready(self.config, timeout_s=10):
+            self.terminal.step("database", "is older than the drives; restarting to recover")
+            raise RestartNeeded
 
     def _open_cell_port(self) -> None:
         """Once a gateway has found that the store belongs to a namespace."""
@@ -362,6 +375,8 @@ class Runner:
         """Doors, then work, the journal, nodes and the servers; a second Ctrl-C kills."""
         if self.children:
             self.terminal.say("Stopping.")
+        if self._preparation is not None:
+            self._preparation.cancel()
         self._roles.update(self.config, ())
         for order in sorted({child.stop_order for child in self.children}):
             group = [child for child in self.children if child.stop_order == order]
@@ -431,6 +446,10 @@ def run(
 ) -> bool:
     """Check what was given, then run. Returns whether the store wants to be started again."""
     drives = validate_drives(config.home, drive_arguments)
+    copies.refuse_shared_servers(config)
+    recorded = [path for path in all_drives(config.home, drives) if path not in drives]
+    used = copies.own_drives(config.home, drives)
+    missing_home.check(config, used + copies.own_drives(config.home, recorded, are_recorded=True))
     if drives or remembered_drives(config.home):
         config = replace(config, cluster=replace(config.cluster, nodes=1))
     refuse_unusable_settings(config)

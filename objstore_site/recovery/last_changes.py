@@ -13,6 +13,7 @@ import tempfile
 import threading
 from collections.abc import Iterator, Sequence
 from contextlib import AbstractContextManager, contextmanager, suppress
+from itertools import chain
 from pathlib import Path
 
 import psutil
@@ -80,6 +81,34 @@ def copy_to_journal(
             " restored. Start the store and stop it cleanly, or accept the loss with --accept-gaps."
         ) from None
     return ""
+
+
+def complete_journal(connection: Connection, directories: Sequence[Directory]) -> bool:
+    """Journal all that a copied database has beyond the drives, which may be older than it.
+
+    False unless a rebuild would then give everything that it has.
+    """
+    journal = history.find(directories)
+    if journal is None or journal.gaps or journal.is_mixed:
+        return False
+    if (state := connection.execute(_STATE, [journal.lineage]).fetchone()) is None:
+        return False
+    reached = Place(*state[1:])
+    is_known = connection.execute(_HAS_CHANGE, journal.last).rowcount
+    if not (is_known or journal.last == reached):
+        # An older database has nothing of its own if the journal has each of its histories.
+        [(current,)] = connection.execute("SELECT id::text FROM database_history WHERE is_current")
+        payloads = chain(
+            (row for table, row in journal.snapshot_rows() if table == "database_history"),
+            (entry.payload for entry in journal.changes()),
+        )
+        return journal.last > reached and any(current.encode() in one for one in payloads)
+    connection.execute("SET timezone = 'UTC'")
+    try:
+        _copy_after(connection, directories, journal, state[0] + 1, journal.last)
+    except _NotCopied:
+        return False
+    return True
 
 
 def require_clean_stop(data: Path) -> None:
@@ -164,10 +193,19 @@ def _copy(connection: Connection, directories: Sequence[Directory]) -> None:
         # A duplicate of a change must have the same bytes, or it looks like another database's.
         connection.execute("SET timezone = 'UTC'")
         continuation = _continuation(connection, directories, journal)
+    if continuation is not None:
+        _copy_after(connection, directories, journal, *continuation)
+
+
+def _copy_after(
+    connection: Connection,
+    directories: Sequence[Directory],
+    journal: history.History,
+    number: int,
+    after: Place,
+) -> None:
+    with _deadline(connection):
         [(horizon,)] = connection.execute("SELECT change_horizon()::text")
-    if continuation is None:
-        return
-    number, after = continuation
     cluster, limits = directories[0].cluster, {"most": _CHANGES_PER_FILE, "horizon": horizon}
     while True:
         with _deadline(connection):

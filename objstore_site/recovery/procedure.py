@@ -20,7 +20,7 @@ from objstore_core.base.errors import ConfigurationError
 from objstore_core.base.isolation import python_command
 from objstore_features.backup import reconcile
 from objstore_site.preparation import functions
-from objstore_site.recovery import divergence, merging, protection
+from objstore_site.recovery import comparison, divergence, merging, protection
 from objstore_site.recovery.staging import staged
 from storage_nodes.cluster.marking import is_unknown
 from storage_nodes.journal.format import Place
@@ -28,8 +28,11 @@ from storage_nodes.journal.rebuild import history, new_history
 from storage_nodes.journal.rebuild.directories import Directory
 from storage_nodes.journal.rebuild.history import History
 from storage_nodes.journal.rebuild.rebuilding import refuse_gaps
+from storage_nodes.journal.rebuild.remote import RemoteDirectory
 
 RESTORE, STANDBY, RECONCILE = "restore", "standby", "reconcile"
+# A reconcile that the store runs by itself.
+AUTOMATIC = "automatic"
 
 _SETTINGS = """
 SET LOCAL statement_timeout = 0; SET LOCAL idle_in_transaction_session_timeout = 0;
@@ -39,6 +42,12 @@ _JOURNAL_STATE = "SELECT lineage, number, xid::text::bigint, id FROM journal_sta
 _IN_DOUBT = """
 SELECT d.uuid, c.journal_number FROM drive_coverage c JOIN drive d ON d.id = c.drive_id
  WHERE c.state <> 'covered' AND c.journal_number IS NOT NULL
+"""
+# An operator's recovery that the journal predates, and that kept no record of what it took back.
+_MAY_HAVE_GONE_BACK = """
+SELECT FROM database_history o WHERE number > 0 AND cause IN ('restore', 'reconcile')
+   AND NOT EXISTS (SELECT FROM later.database_history t WHERE t.id = o.id)
+   AND NOT EXISTS (SELECT FROM diverged_row WHERE history = o.id)
 """
 # Consumers may have seen changes that are gone, or have missed those that were merged.
 _EXPIRE_CURSORS = """
@@ -103,7 +112,12 @@ def is_needed(connection: Connection, directories: Sequence[Directory], plan: Pl
             " changed. Include them or, if they are lost, run `objstore reconcile --discard` to"
             " serve without their revocations and locks."
         )
-    return bool(is_outdated)
+    local = [one for one in directories if not isinstance(one, RemoteDirectory)]
+    return (
+        bool(is_outdated)
+        or comparison.has_known_losses(connection)
+        or comparison.database_has_more(connection, local)
+    )
 
 
 def run(
@@ -159,6 +173,11 @@ def _take_in(connection: Connection, journal: History, plan: Plan, result: Resul
                 "The store has run on this database since it was restored, so the journal's access"
                 " rules may be older than its own. Nothing was changed. Restore the database"
                 " again, and run this before you start the store."
+            )
+        if plan.cause == AUTOMATIC and connection.execute(_MAY_HAVE_GONE_BACK).rowcount:
+            raise ConfigurationError(
+                "A drive has changes from before the last restore, which may have taken them back"
+                " on purpose. Nothing was changed. --discard leaves them out."
             )
         if plan.goes_back:
             result.protected = protection.keep(stage, keeps_access=not plan.restores_access)

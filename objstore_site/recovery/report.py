@@ -68,6 +68,17 @@ def losses(lost: Sequence[dict[str, Any]]) -> list[str]:
     return [f"Lost, because written after that time: {', '.join(listed)}."]
 
 
+def unreadable(outcome: Outcome) -> Iterator[str]:
+    """The lines that name the versions whose data was not found."""
+    if outcome.unreadable_count:
+        yield f"Unreadable: {counted(outcome.unreadable_count, 'version')}."
+        for one in outcome.unreadable:
+            name = json.dumps(f"{one['bucket']}/{one['key']}", ensure_ascii=False)
+            yield f"  {name} (version {one['version_id']})"
+        if more := outcome.unreadable_count - len(outcome.unreadable):
+            yield f"  and {more} more"
+
+
 def _merged(merged: Merged) -> Iterator[str]:
     yield (
         f"Took in the journal up to {merged.reached}:"
@@ -100,13 +111,7 @@ def _reconciled(outcome: Outcome) -> Iterator[str]:
         yield f"Tier {name} was not checked. {why}"
     if outcome.broken_uploads:
         yield f"Parts of {counted(outcome.broken_uploads, 'unfinished upload')} are lost."
-    if outcome.unreadable_count:
-        yield f"Unreadable: {counted(outcome.unreadable_count, 'version')}."
-        for one in outcome.unreadable:
-            name = json.dumps(f"{one['bucket']}/{one['key']}", ensure_ascii=False)
-            yield f"  {name} (version {one['version_id']})"
-        if more := outcome.unreadable_count - len(outcome.unreadable):
-            yield f"  and {more} more"
+    yield from unreadable(outcome)
     if outcome.collection_paused:
         yield (
             "The jobs collect and collect_remote are paused. Restore to a later time or rebuild;"

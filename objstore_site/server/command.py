@@ -11,18 +11,27 @@ import sys
 from collections.abc import Callable, Mapping, Sequence
 from pathlib import Path
 
-from objstore_core.base.config import apply_flags, config, environment, make_path_absolute, preview
+from objstore_core.base import notices
+from objstore_core.base.config import (
+    apply_flags,
+    change_environment,
+    config,
+    environment,
+    make_path_absolute,
+    preview,
+)
 from objstore_core.base.errors import ConfigurationError
 from objstore_core.base.settings.flags import read_flags
 from objstore_core.base.settings.sources import CONFIG_VARIABLE, RawValue
 from objstore_core.base.settings.values import path_text
+from objstore_features.minio_config import brokers
 from objstore_site.hosts import membership
 from objstore_site.local import __main__ as local
 from objstore_site.local.complaint import Complaint
 from objstore_site.local.home import Home
 from objstore_site.local.terminal import Terminal
+from objstore_site.processes import listeners
 from objstore_site.server import (
-    brokers,
     config_file,
     contents,
     directories,
@@ -35,6 +44,8 @@ from objstore_site.server import (
     volume,
 )
 from objstore_site.server.flags import build_parser
+from objstore_site.startup import copies, location, missing_home
+from storage_nodes.node import probe
 
 __all__ = ["build_parser", "configure", "main"]
 
@@ -93,16 +104,22 @@ def configure(
     apply_flags(ours)
     ours.pop(CONFIG_VARIABLE, None)
     apply_flags(_translate(arguments, minio) | ours)
-    buckets, skipped = contents.survey(named, home)
+    responsive = probe.responsive(drives)
+    recorded = location.newest([home, *responsive])
+    _require_certificate(arguments, recorded)
+    copies.refuse_shared_servers(config())
+    missing_home.check(config(), copies.own_drives(home, drives))
+    buckets, skipped = contents.survey(probe.responsive(named), home)
     apply_flags(_default_buckets(minio, [*buckets, *record.pending_buckets(home)]))
     if membership.read(home) is None:  # other hosts know the ports of a cluster's host
         apply_flags(free_ports.choose(config()))
     _report_ignored(terminal, arguments, minio, skipped)
     _report_defaults(terminal, arguments, drives)
     if enter_volume is not None:
-        enter_volume(home, drives)
+        enter_volume(home, responsive)
     # Drives without their home are no new store: with its keys back, it may need DATABASE_URL.
-    is_home_lost = directories.any_formatted(drives) and not config().nodes.key_file.exists()
+    is_home_lost = directories.any_formatted(responsive) and not config().nodes.key_file.exists()
+    is_home_lost = is_home_lost and not (recorded and recorded.ignores_variables)
     volume.prepare(Home(home), buckets, is_filtered=is_filtered and not is_home_lost)
     return drives
 
@@ -197,7 +214,7 @@ def _report_defaults(
         allowed = "any origin" if "*" in origins else ", ".join(origins)
         terminal.say(f"Buckets without CORS rules allow {allowed} (MINIO_API_CORS_ALLOW_ORIGIN).")
     if drives:
-        terminal.say(f"The database and the keys are in {home}. Copy its keys to another disk.")
+        terminal.say(f"The database and the keys are in {home}.")
 
 
 def _address(service: str, text: str | None) -> dict[str, RawValue]:
@@ -224,6 +241,27 @@ def _certificate(named: Path | None) -> dict[str, RawValue]:
         if not os.access(file, os.R_OK):
             raise Complaint(f"TLS needs {file}, which is missing or cannot be read.")
     return {f"OBJSTORE_TLS_{kind}_FILE": RawValue(str(f), str(f)) for kind, f in files.items()}
+
+
+def _require_certificate(arguments: argparse.Namespace, recorded: location.Location | None) -> None:
+    """Plain HTTP must not follow from a volume of certificates that is missing."""
+    if config().tls.cert_file:
+        directory = arguments.certs_dir or _default_certificates()
+        change_environment({location.CERTIFICATES_VARIABLE: directory and str(directory)})
+        return
+    if recorded is None:  # releases up to 0.4.0 recorded only the address
+        last = listeners.read(config(), "gateway")
+        former = "~/.minio/certs" if last and last.url.startswith("https:") else ""
+    else:
+        former = recorded.certificates
+    is_expected = former and (arguments.certs_dir or former.endswith(".minio/certs"))
+    if is_expected and not arguments.no_tls:
+        reason = (
+            f"This store has served TLS, but {arguments.certs_dir or former} has no certificate"
+            " now. Mount it, or start once with `--no-tls` to serve plain HTTP."
+        )
+        notices.post(config().home, notices.START, notices.Notice(reason))
+        raise Complaint(reason)
 
 
 def _authorities(named: Path | None) -> dict[str, RawValue]:

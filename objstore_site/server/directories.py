@@ -2,13 +2,17 @@
 
 from __future__ import annotations
 
+import errno
 import os
 import re
-from collections.abc import Sequence
+from collections.abc import Mapping, Sequence
 from pathlib import Path
 
 from objstore_site.local.complaint import Complaint
 from objstore_site.server import contents
+from objstore_site.startup import location
+from storage_nodes.node import probe
+from storage_nodes.node.mounts import is_on_empty_disk
 
 MAX_DIRECTORIES = 256
 _RANGE = re.compile(r"\{([0-9]{1,9})\.\.\.([0-9]{1,9})\}")
@@ -51,12 +55,17 @@ def expand(arguments: Sequence[str]) -> list[Path]:
 
 def layout(directories: Sequence[Path], home: Path | None) -> tuple[Path, list[Path]]:
     """The home, and the drives outside it. Changes nothing."""
-    for directory in (*directories, *([home] if home else ())):
+    failures = probe.failures([*directories, *(one / _DRIVE for one in directories)])
+    usable = [one for one in directories if one not in failures]
+    formatted = location.formatted(one / _DRIVE for one in usable if one / _DRIVE not in failures)
+    if (failed := [one for one in directories if one in failures]) and not (formatted or home):
+        raise Complaint(f"{failed[0]} cannot be used: {failures[failed[0]]}.")
+    for directory in (*usable, *([home] if home else ())):
         for place in (directory, *directory.parents):
             if os.path.lexists(place / ".minio.sys"):
                 raise _minio_refusal(place)
     first = directories[0]
-    is_one_of_several = os.path.exists(first / _DRIVE)
+    is_one_of_several = first / _DRIVE in failures or os.path.exists(first / _DRIVE)
     if len(directories) == 1 and home in (None, first) and not is_one_of_several:
         # Earlier releases dropped whitespace at the end of the path.
         for existing in (first, Path(str(first).rstrip())):
@@ -65,18 +74,55 @@ def layout(directories: Sequence[Path], home: Path | None) -> tuple[Path, list[P
         _require_unused(first)
         contents.refuse_name_clashes(first)
         return first, []
-    for directory in directories:
-        if not os.path.exists(directory / _DRIVE):
+    for directory in usable:
+        if directory / _DRIVE not in failures and not os.path.exists(directory / _DRIVE):
             _require_unused(directory)
-    homes = [one / _HOME for one in directories if os.path.exists(one / _HOME)]
-    if len(homes) > 1:
+    home = home or _find_home(directories, failures, formatted)
+    return home, [one / _DRIVE for one in directories]
+
+
+def _find_home(
+    directories: Sequence[Path], failures: Mapping[Path, str], formatted: Sequence[Path]
+) -> Path:
+    """The existing home, or where a new or rebuilt one belongs."""
+    usable = [one for one in directories if one not in failures]
+    homes = [one / _HOME for one in usable if os.path.exists(one / _HOME)]
+    if len({location.cluster_of(one / "keys" / "node.key") or one for one in homes}) > 1:
         raise Complaint(f"{homes[0].parent} and {homes[1].parent} belong to different stores.")
-    if not (home or homes) and any(os.path.exists(one / _DRIVE) for one in directories):
+    if homes:  # two, if a failed disk has come back after its home was rebuilt on another
+        return max(homes, key=lambda one: found.generation if (found := location.read(one)) else -1)
+    if not formatted:
+        return directories[0] / _HOME
+    former = _former_directory(directories, formatted)
+    if former is None:
         raise Complaint(
             f"These are drives of a store, but none has its {_HOME}. Mount the missing directory,"
             " or name the home with --home."
         )
-    return home or next(iter(homes), first / _HOME), [one / _DRIVE for one in directories]
+    if former not in failures:
+        return former / _HOME
+    if failures[former] != os.strerror(errno.EIO):
+        raise Complaint(
+            f"{former} has the store's home, and cannot be used: {failures[former]}. If that disk"
+            f" is lost, start with `--home {formatted[0].with_name(_HOME)}`."
+        )
+    return formatted[0].with_name(_HOME)
+
+
+def _former_directory(directories: Sequence[Path], formatted: Sequence[Path]) -> Path | None:
+    """The data directory that held the home, according to the drives."""
+    if (recorded := location.newest(formatted)) is None:
+        return None
+    beside_home = str(Path(recorded.home.path).with_name(_DRIVE))
+    was = [Path(path).parent for path, one in recorded.drives.items() if one.path == beside_home]
+    if not was or Path(recorded.home.path).name != _HOME:
+        return None
+    if was[0] in directories:
+        return was[0]
+    # The disks have other paths now, so only a mount shows that the empty one is really new.
+    empty = probe.responsive(one for one in directories if one / _DRIVE not in formatted)
+    had_own_disk = any(one.mount != recorded.home.mount for one in recorded.drives.values())
+    return next((one for one in empty if not had_own_disk or is_on_empty_disk(one, None)), None)
 
 
 def any_formatted(drives: Sequence[Path]) -> bool:

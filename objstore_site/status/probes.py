@@ -9,6 +9,7 @@ from typing import Any
 from django.db import DatabaseError, ProgrammingError, connection, transaction
 
 from objects.services.reports import availability
+from objstore_core.base import notices
 from objstore_core.base.config import Config
 from objstore_core.base.errors import ConfigurationError, StoreError
 from objstore_features.backup import status as backup_status
@@ -35,14 +36,20 @@ def examine(config: Config) -> Report:
     has_runner = bool(locks.is_locked(locks.runner_lock(config.home)))
     report = Report(home=str(config.home), processes=roles)
     database_problem = _add_cluster(report, config)
+    posted = notices.read(config.home)
+    refusal = posted.pop(notices.START, None)
     if not (roles or has_runner or (report.nodes and report.nodes["up"])):
         # A database that was named, or is a cluster's, may serve other hosts while this one idles.
         is_shared = "DATABASE_URL" in config.explicit or config.database.hosts_file
-        stopped = Problem(State.STOPPED, f"No store is running in {config.home}.", _START)
+        fix = f"Its last start failed. {refusal}" if refusal else _START
+        stopped = Problem(State.STOPPED, f"No store is running in {config.home}.", fix)
         problem = database_problem if database_problem and is_shared else stopped
         return Report(home=report.home, problems=[problem])
     if database_problem:
         report.problems.append(database_problem)
+    for one in posted.values():
+        level = State.DEGRADED if one.is_critical else State.WARNING
+        report.problems.append(Problem(level, one.problem, one.fix))
     _add_endpoints(report, config)
     report.problems += _process_problems(config, roles, has_runner)
     return report

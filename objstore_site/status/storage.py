@@ -8,8 +8,9 @@ from typing import Any
 from objstore_core.base.wording import counted
 from objstore_core.jobs.trusted_clock import ExpiryHold
 from objstore_site.status.report import Problem, Report, State
+from storage_nodes.cluster import replacement
 from storage_nodes.cluster.holds import Hold
-from storage_nodes.cluster.status_text import journal_line
+from storage_nodes.cluster.status_text import journal_line, unreadable_advice
 
 _MAX_JOURNAL_LAG_S = 300
 _SEE_DRIVES = "`objstore drive list` shows each drive's state and the reason."
@@ -38,9 +39,13 @@ def add_storage(
     if silent:
         text = f"No answer from {', '.join(silent)}."
         report.problems.append(Problem(State.DEGRADED, text, "Run `objstore doctor` for details."))
-    if failed := [str(one["id"]) for one in down if one["node"] in serving]:
-        text = f"Drives that are missing or fenced: {', '.join(failed)}."
-        report.problems.append(Problem(State.DEGRADED, text, _SEE_DRIVES))
+    for one in (one for one in down if one["node"] in serving):
+        advice = replacement.advice(one["id"], one["path"], one["state"], one["reason"])
+        report.problems.append(Problem(State.DEGRADED, *advice))
+    if count := cluster["segments"]["unreadable"]:
+        is_away = any(one["state"] != "fenced" for one in down)
+        advice = unreadable_advice(count, are_drives_down=is_away)
+        report.problems.append(Problem(State.UNAVAILABLE, *advice))
     report.problems += [*_outages(cluster), *_degradation(cluster)]
 
     # The tolerance is computed from the database, and is too high until that knows of a failure.
@@ -67,9 +72,6 @@ def _survives(cluster: dict[str, Any]) -> dict[str, int]:
 
 
 def _outages(cluster: dict[str, Any]) -> Iterator[Problem]:
-    if count := cluster["segments"]["unreadable"]:
-        text = f"{counted(count, 'segment')} cannot be read, because too many drives are down."
-        yield Problem(State.UNAVAILABLE, text, _SEE_DRIVES)
     if cluster["full"]:
         yield Problem(State.UNAVAILABLE, "The store is full.", "Delete objects or add drives.")
     if cluster["metadata"]["writes_blocked"]:

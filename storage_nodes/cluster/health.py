@@ -48,7 +48,8 @@ _PAUSE_S = 0.05
 # A node that is down and has only removed drives is not asked again until it gets a drive.
 _NODES = """
     SELECT n.id, n.name, n.address, coalesce(array_agg(d.id) FILTER (WHERE d.id IS NOT NULL), '{}'),
-           coalesce(array_agg(d.uuid::text) FILTER (WHERE d.id IS NOT NULL), '{}'), n.last_seen
+           coalesce(array_agg(d.uuid::text) FILTER (WHERE d.id IS NOT NULL), '{}'), n.last_seen,
+           coalesce(array_agg(d.path) FILTER (WHERE d.id IS NOT NULL), '{}')
       FROM node n LEFT JOIN drive d ON d.node_id = n.id AND d.state NOT IN ('gone', 'removed')
      WHERE n.state <> 'down'
         OR (SELECT bool_and(state = 'removed') FROM drive WHERE node_id = n.id) IS NOT TRUE
@@ -59,6 +60,15 @@ _DOWN = "UPDATE node SET state = 'down' WHERE id = %s AND state <> 'down' RETURN
 _GONE = "SELECT drives_gone(%s, %s)"
 _OWE = "SELECT owe_repairs(%s, %s)"
 _LOST = "SELECT id FROM drive WHERE state IN ('gone', 'removed')"
+_REMOVE_REPLACED = """
+    UPDATE drive d SET state = 'removed'
+     WHERE state = 'gone'
+       AND EXISTS (SELECT FROM drive new WHERE new.id > d.id AND new.state = 'active'
+                      AND (new.node_id, new.path) = (d.node_id, d.path))
+       AND NOT EXISTS (SELECT FROM segment WHERE state <> 'dead' AND drives @> ARRAY[d.id])
+       AND NOT EXISTS (SELECT FROM drive_coverage WHERE drive_id = d.id AND state <> 'covered')
+    RETURNING id
+"""
 # A node counts as up from its registration on, so its first answer is a change as well.
 _TOPOLOGY = """
     SELECT d.id, d.weight, d.group_name, n.id, n.zone_id, n.last_seen IS NULL
@@ -91,6 +101,7 @@ class _Node:
     address: str
     drives: dict[str, int]  # identity -> drive id, of those not given up
     last_seen: datetime | None  # by any observer
+    paths: dict[int, str]
 
 
 class Health:
@@ -143,7 +154,14 @@ class Health:
         """Ask every node, write down what it says, and owe what follows."""
         rows = await self._lanes.fetch(MISC, _NODES)
         nodes = [
-            _Node(row[0], row[1], row[2], dict(zip(row[4], row[3], strict=True)), row[5])
+            _Node(
+                row[0],
+                row[1],
+                row[2],
+                dict(zip(row[4], row[3], strict=True)),
+                row[5],
+                dict(zip(row[3], row[6], strict=True)),
+            )
             for row in rows
         ]
         await self._record(nodes, await asyncio.gather(*(self._ask(node) for node in nodes)))
@@ -164,6 +182,8 @@ class Health:
         if lost - self._lost or (self._owe_after is None and monotonic() >= self._owe_at):
             self._owe_at = monotonic() + _OWE_EVERY_S
             self._owe_after = _LEAST if lost else None
+        if lost:
+            await self._lanes.fetch(MISC, _REMOVE_REPLACED, writes=True)
         self._lost = lost
         await self._owe_repairs()
         topology = set(await self._lanes.fetch(MISC, _TOPOLOGY))
@@ -202,9 +222,11 @@ class Health:
             if uuid in present:
                 self._away_since.pop(drive_id, None)
         away = [drive_id for uuid, drive_id in node.drives.items() if uuid not in present]
-        await self._give_up(
-            away, self._gone_after_s, "The node cannot find the drive's identity file."
-        )
+        reasons = {one["path"]: one["reason"] for one in answer["drives"] if one["state"] == "gone"}
+        for drive_id in away:
+            why = reasons.get(node.paths.get(drive_id))
+            why = why or "The node cannot find the drive's identity file."
+            await self._give_up([drive_id], self._gone_after_s, why)
 
     def _hear_nobody(self, nodes: list[_Node]) -> None:
         """Gateways may reach them all the same. What is known of silences starts over."""

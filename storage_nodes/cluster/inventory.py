@@ -16,6 +16,7 @@ from uuid import UUID
 
 import psycopg
 
+from objstore_core.base import notices
 from objstore_core.base.config import Config, Nodes
 from objstore_core.base.db.pools import MISC, Lanes
 from objstore_core.base.errors import DriveGone, StoreError
@@ -116,6 +117,7 @@ class Inventory:
         self.is_database_full = False
         self.is_database_outdated = False
         self._serves_outdated = config.database.serve_outdated
+        self._home = config.home
         self._lanes = lanes
         self._settings = config.nodes
         self._segment_size = config.coding.segment_size
@@ -168,6 +170,8 @@ class Inventory:
         self.drives = {row[0]: drive_view(row[:-2]) for row in rows}
         self.is_database_full = bool(rows and rows[0][-1])
         self.is_database_outdated = bool(rows and rows[0][-2]) and not self._serves_outdated
+        if self.is_database_outdated:
+            notices.signal_outdated(self._home)
         self._healthy = [one for one in self.drives.values() if one.can_take(self._segment_size)]
         await self._routes.forget_all_but(self.drives)
         await self._routes.probe(self.drives)

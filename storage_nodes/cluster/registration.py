@@ -145,6 +145,8 @@ def _identity(path: Path, cluster: UUID, *, may_format: bool) -> Identity | None
             return None
         raise ConfigurationError(f"{path} cannot be a drive. {refusal}") from None
     except OSError as error:
+        if not may_format:
+            return None
         raise ConfigurationError(f"{path} cannot be a drive: {error.strerror}.") from None
 
 

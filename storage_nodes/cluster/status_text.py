@@ -16,7 +16,10 @@ def status_page(
     tables: Sequence[tuple[str, list[dict[str, Any]]]] = (),
 ) -> str:
     """The page, with the lines and tables that higher layers have about the service."""
-    stored = _stored(found["segments"], found["stored"]["tolerance"])
+    is_down = found["segments"]["out_of_reach"] or any(
+        one["state"] == "gone" for one in found["drives"]
+    )
+    stored = _stored(found["segments"], found["stored"]["tolerance"], bool(is_down))
     service = [*service, ""] if service else []
     lines = [
         f"Cluster {found['cluster']}",
@@ -49,11 +52,11 @@ def drive_row(drive: dict[str, Any]) -> dict[str, Any]:
     return _readable(_without(drive, "uuid", "trash_bytes", "drained_at"))
 
 
-def _stored(segments: dict[str, Any], tolerance: dict[str, Any]) -> list[str]:
+def _stored(segments: dict[str, Any], tolerance: dict[str, Any], is_down: bool) -> list[str]:
     """What the data there are still bear; those of the last moments are told of by the promise."""
     unreadable, spare = segments["unreadable"], segments["spare_drives"]
     if unreadable:
-        return [f"{counted(unreadable, 'segment')} cannot be read now: too many drives are down."]
+        return [unreadable_advice(unreadable, are_drives_down=is_down)[0]]
     if spare is None:
         return []
     drives, nodes, zones = (max(0, tolerance[name] or 0) for name in ("drives", "nodes", "zones"))
@@ -167,3 +170,17 @@ def size_text(count: int) -> str:
             return f"{size:.4g} {unit}"
         size /= 1024
     return f"{size:.4g} PiB"
+
+
+def unreadable_advice(count: int, *, are_drives_down: bool) -> tuple[str, str]:
+    """Why that many segments cannot be read, and what to do."""
+    start, names = f"{counted(count, 'segment')} cannot be read", "`objstore durability what-if`"
+    if are_drives_down:
+        return (
+            f"{start} now: too many drives are down.",
+            f"Bring them back. {names} names the objects.",
+        )
+    return (
+        f"{start}: all drives are up, but the files are missing or damaged.",
+        f"{names} names the objects. Upload them again, or delete them.",
+    )

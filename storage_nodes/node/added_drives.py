@@ -32,5 +32,10 @@ def of_home(home: Path) -> list[Path]:
 
 def record(state: Path, path: Path) -> None:
     """Add a path durably."""
-    drives = [str(one) for one in dict.fromkeys([*read(state), path])]
+    replace(state, [*read(state), path])
+
+
+def replace(state: Path, paths: list[Path]) -> None:
+    """Record exactly these paths, durably."""
+    drives = [str(one) for one in dict.fromkeys(paths)]
     replace_durably(state / _FILE, json.dumps({"version": _VERSION, "drives": drives}) + "\n")

@@ -255,7 +255,7 @@ class Drive:
             self.trash_bin.measure()
             if not self.history.may_remove:
                 return
-            self.trash_bin.unlink_older(self._limits.trash_s)
+            self.trash_bin.unlink_older(self._limits.trash_s, trusts_downtime=False)
             space = self.space()
             # A quarter of what is left at most: a nearly full drive needs its room for shards.
             cap = min(self._limits.trash_fraction * space.size_bytes, space.free_bytes / 4)
@@ -361,7 +361,7 @@ class Drive:
             raise self._fenced(error, what) from error
 
     def _fenced(self, error: OSError, what: str) -> DriveFenced:
-        self.fence.put_up(error.errno or errno.EIO, what)
+        self.fence.put_up(error.errno or errno.EIO, what, may_be_sync=isinstance(error, SyncFailed))
         return DriveFenced(drive=self.identity.drive, why=f"{what}: {error.strerror}")
 
     def _reading_failed(self, name: FileName, error: OSError) -> Exception:

@@ -1,4 +1,7 @@
-"""The durable fence of a drive: up on the first write or fsync error, down when a person says so.
+"""The durable fence of a drive: up on the first write or fsync error.
+
+If the file system only refused an operation, nothing can have been lost, and a successful test
+write lifts the fence. After any other error it stays until a person says so.
 
 The flag in the shared page goes up first, so that every holder stops counting; then two files make
 it durable, one on the drive and one beside the node's state, because the drive may refuse.
@@ -17,6 +20,11 @@ from storage_nodes.node.page import FENCED, Page
 
 log = logging.getLogger(__name__)
 _FILE = "fence"
+_TEST_FILE = "write-test"
+_FORBIDDEN = (errors.EACCES, errors.EPERM)
+# A failed fsync may report these too, and then data may be lost.
+_REFUSED_UNLESS_SYNCING = (errors.EROFS, errors.ENOENT)
+_FIRST_TEST_S, _LONGEST_PAUSE_S = 2.0, 600.0
 
 
 class Fence:
@@ -27,21 +35,29 @@ class Fence:
         self._root = root
         self._state_file = state_file
         self._page = page
-        self._lock = threading.Lock()
+        self._lock = threading.RLock()
+        self._is_harmless = True
+        self._test_at, self._pause_s = 0.0, _FIRST_TEST_S
         self.reason = self._read()
 
     @property
     def is_up(self) -> bool:
         return self._page.state == FENCED
 
-    def put_up(self, number: int, what: str) -> None:
+    def put_up(self, number: int, what: str, *, may_be_sync: bool = True) -> None:
         """Fence the drive. Durable on return, as far as anything there still can be."""
         self._page.fence()
         with self._lock:
+            self._page.fence()  # again, in case it was being lifted
+            self._is_harmless &= number in _FORBIDDEN or (
+                number in _REFUSED_UNLESS_SYNCING and not may_be_sync
+            )
+            self._test_at = clock.monotonic() + self._pause_s
             name = errors.errorcode.get(number, str(number))
             self.reason = self.reason or f"{name} at {what}"
             when = clock.now().isoformat()
-            text = json.dumps({"when": when, "errno": name, "what": what}).encode() + b"\n"
+            stored = {"when": when, "errno": name, "what": what, "harmless": self._is_harmless}
+            text = json.dumps(stored).encode() + b"\n"
             log.error("drive fenced", extra={"drive": self._state_file.stem, "why": self.reason})
             for path, root in ((_FILE, self._root.fd), (str(self._state_file), CWD)):
                 try:
@@ -58,10 +74,27 @@ class Fence:
                 except FileNotFoundError:
                     continue
                 self._sync_folder(path, root)
-            self.reason = ""
+            self.reason, self._is_harmless = "", True
             self._page.serve(fenced=False)
 
+    def lift_if_harmless(self) -> None:
+        """Lift a fence whose cause cannot have lost data, if a test write succeeds now."""
+        with self._lock:
+            if not (self.is_up and self._is_harmless) or clock.monotonic() < self._test_at:
+                return
+            try:
+                self._write(_TEST_FILE, self._root.fd, b"test\n")
+                self._disk.unlink(_TEST_FILE, root=self._root.fd)
+                self.take_down()
+            except OSError:
+                self._test_at = clock.monotonic() + _FIRST_TEST_S
+                return
+            # The cause may be one folder that the test does not reach.
+            self._pause_s = min(2 * self._pause_s, _LONGEST_PAUSE_S)
+            log.warning("Fence lifted after a test write", extra={"drive": self._state_file.stem})
+
     def _read(self) -> str:
+        reasons = []
         for path, root in ((_FILE, self._root.fd), (str(self._state_file), CWD)):
             try:
                 fd = OwnedFd(self._disk.open(path, os.O_RDONLY, root=root))
@@ -69,10 +102,12 @@ class Fence:
                 continue
             try:
                 stored = json.loads(os.read(fd.fd, 4096))
-                return f"{stored['errno']} at {stored['what']}"
+                reasons.append(f"{stored['errno']} at {stored['what']}")
+                self._is_harmless &= stored.get("harmless") is True
             except (ValueError, KeyError, TypeError, OSError):
-                return "an unreadable fence file"
-        return ""
+                reasons.append("an unreadable fence file")
+                self._is_harmless = False
+        return next(iter(reasons), "")
 
     def _write(self, path: str, root: int, text: bytes) -> None:
         fd = OwnedFd(self._disk.open(path, os.O_WRONLY | os.O_CREAT | os.O_TRUNC, root=root))

@@ -136,6 +136,8 @@ class Slot:
                 self._leave("The path no longer leads to the drive.")
             if self.drive is None and not self._stop.is_set():
                 self._try_to_serve()
+            if self.drive is not None and self.drive.fence.is_up:
+                self.drive.fence.lift_if_harmless()
             self._measure()
 
     def verify(self) -> None:
@@ -268,7 +270,7 @@ class Slot:
             return build()
         except OSError as error:
             # It is there but refuses: readable as far as it goes, fenced.
-            fence.put_up(error.errno or errno.EIO, "attaching the drive")
+            fence.put_up(error.errno or errno.EIO, "attaching the drive", may_be_sync=False)
             return build()
 
     def _refuse(self, reason: str) -> None:

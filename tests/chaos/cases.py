@@ -15,7 +15,7 @@ from contextlib import contextmanager
 from dataclasses import dataclass
 from pathlib import Path
 
-from tests.chaos import bit_rot, cells, maintenance, power_cuts, recoveries, regions
+from tests.chaos import accidents, bit_rot, cells, maintenance, power_cuts, recoveries, regions
 from tests.model import hurt
 from tests.support import campaign, faults, histories, points
 from tests.support.campaign import Campaign
@@ -59,7 +59,14 @@ def all_cases() -> list[Case]:
     cases += itertools.starmap(Case, power_cuts.runs())
     cases += itertools.starmap(Case, bit_rot.runs())
     cases += itertools.starmap(
-        Case, [*maintenance.runs(), *regions.runs(), *recoveries.runs(), *cells.runs()]
+        Case,
+        [
+            *maintenance.runs(),
+            *regions.runs(),
+            *recoveries.runs(),
+            *accidents.runs(),
+            *cells.runs(),
+        ],
     )
     return cases
 

@@ -7,10 +7,15 @@ there already is left alone.
 
 from __future__ import annotations
 
+import sys
+from argparse import SUPPRESS
+from collections.abc import Iterable
 from importlib import import_module
+from pathlib import Path
 from typing import Any
 
 from django.core.management.base import CommandParser
+from django.db import connection
 
 from buckets.default_policy import apply_setting
 from objstore_core.base.config import Config, config
@@ -27,11 +32,14 @@ from objstore_site.local.drives import validate_drives
 from objstore_site.local.durability import describe_durability
 from objstore_site.local.home import Home
 from objstore_site.local.nodes import register_nodes
+from objstore_site.local.stages import NEEDS_RECOVERY, Stage
 from objstore_site.preparation import (
     disks,
     first_credentials,
+    host,
     minio_brokers,
     minio_webhooks,
+    new_copy,
     schema,
 )
 from objstore_site.preparation.first_credentials import ACTOR, ADMIN
@@ -66,13 +74,39 @@ class Command(StoreCommand):
             metavar="URL",
             help="URL at which other hosts reach each node; may contain {number} and {port}",
         )
+        # For the runner.
+        parser.add_argument("--stage", type=Stage, help=SUPPRESS)
+        parser.add_argument("--damage", default="", help=SUPPRESS)
 
     def handle(self, *args: Any, **options: Any) -> None:
         current = config()
         home = Home(current.home)
         paths = validate_drives(current.home, options["drives"])
-        schema.migrate()
+        stage = options["stage"]
+        home.warnings.unlink(missing_ok=True)
+        if stage is not None:
+            _warn(home, host.restore_home(current, paths))
+        if stage is Stage.RECOVER:
+            automatic = import_module("objstore_site.recovery.automatic")
+            drives = host.present_drives(current, paths)
+            recovery = automatic.Recovery(current, drives, lambda line: _warn(home, [line]))
+            recovery.run(options["damage"])
+        elif stage is Stage.REFRESH:
+            _warn(home, host.take_in_new_disks(current, actor=ACTOR))
+            host.save(current)
+        else:
+            schema.migrate()
+            if stage is Stage.COMPARE:
+                connection.ensure_connection()
+                drives = host.present_drives(current, paths)
+                if host.needs_recovery(current, connection.connection, drives):
+                    sys.exit(NEEDS_RECOVERY)
+            self._prepare(current, paths, options)
+
+    def _prepare(self, current: Config, paths: list[Path], options: dict[str, Any]) -> None:
+        home = Home(current.home)
         schema.prepare_today()
+        new_copy.isolate(current, actor=ACTOR)
         keyring().prepare()
         credentials.make_secret_key(current)
         scheme = "https" if current.nodes.tls else "http"
@@ -81,14 +115,18 @@ class Command(StoreCommand):
         if options["nodes"] or paths:
             home.run.mkdir(mode=0o711, parents=True, exist_ok=True)
             devices = register_nodes(current, address, paths, actor=ACTOR)
+        if options["stage"] and (lines := list(host.take_in_new_disks(current, actor=ACTOR))):
+            _warn(home, lines)
+            devices = register_nodes(current, address, paths, actor=ACTOR)
         apply_setting(actor=ACTOR)
         shared_settings.synchronize(current, actor=ACTOR)
         if devices is not None:
             home.durability.write_text(
                 describe_durability(policy(default_policy.current()), disks.in_service(devices))
             )
-        home.warnings.unlink(missing_ok=True)
         self._prepare_credentials(current, home)
+        if options["stage"]:
+            host.save(current)
         if holds.refuses_requests():
             return
         if current.cluster.default_buckets:
@@ -139,9 +177,9 @@ def _warn_of_unused(current: Config, responsible: str) -> None:
     _warn(Home(current.home), lines)
 
 
-def _warn(home: Home, lines: list[str]) -> None:
+def _warn(home: Home, lines: Iterable[str]) -> None:
     """Add to the lines that the runner shows."""
-    if lines:
+    for line in lines:
         home.run.mkdir(mode=0o711, parents=True, exist_ok=True)
-        earlier = home.warnings.read_text().splitlines() if home.warnings.exists() else []
-        home.warnings.write_text("\n".join(earlier + lines))
+        with home.warnings.open("a") as file:
+            file.write(f"\n{line}" if file.tell() else line)

@@ -7,7 +7,6 @@ home's own embedded PostgreSQL is started for as long as it takes; `make run` th
 from __future__ import annotations
 
 import json
-import os
 import subprocess
 import sys
 from dataclasses import asdict
@@ -25,15 +24,15 @@ from objstore_core.django_helpers.commands import StoreCommand
 from objstore_features.events.recovery import restore_queue
 from objstore_site.failover.site import Site
 from objstore_site.local.complaint import Complaint
-from objstore_site.local.drives import remembered_drives
+from objstore_site.local.drives import all_drives
 from objstore_site.local.home import Home
 from objstore_site.local.servers import LocalServers
 from objstore_site.recovery import lost_database as recovery
+from objstore_site.startup import copies, location
 from storage_nodes.journal.rebuild.rebuilding import rebuild
 from storage_nodes.journal.rebuild.report import Report
 from storage_nodes.journal.rebuild.server import serve
-from storage_nodes.node import added_drives
-from storage_nodes.node.identity import IDENTITY
+from storage_nodes.node import probe
 
 
 class Command(StoreCommand):
@@ -133,10 +132,8 @@ def run_beside_own_database(home: Home) -> None:
 
 def home_drives(home: Path) -> list[Path]:
     """Every drive of a home, whichever nodes it has now."""
-    found = [path for path in remembered_drives(home) if os.path.exists(path / IDENTITY)]
-    found = found or sorted(path.parent for path in (home / "drives").glob(f"*/*/{IDENTITY}"))
-    added = set(added_drives.of_home(home)) - {path.absolute() for path in found}
-    found += sorted(path for path in added if os.path.exists(path / IDENTITY))
+    paths = copies.own_drives(home, all_drives(home), are_recorded=True)
+    found = location.formatted(probe.responsive(paths))
     if not found:
         raise ConfigurationError(
             f"No drives found in {home / 'drives'}. Specify them with --drive."

@@ -150,7 +150,7 @@ class Directory:
             return
         for text in listed:
             with suppress(ValueError):
-                yield folder / text, parse_name(text.split("-", 1)[1] if prefix else text)
+                yield folder / text, parse_name(text.partition("-")[2] if prefix else text)
 
 
 def open_all(paths: Sequence[Path]) -> tuple[list[Directory], dict[Path, str]]:

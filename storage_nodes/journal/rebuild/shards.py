@@ -27,6 +27,7 @@ from storage_nodes.formats.shard_file import HEADER_SIZE
 from storage_nodes.formats.shard_name import ShardName
 from storage_nodes.journal.rebuild.directories import Directory, FoundShard
 from storage_nodes.journal.rebuild.report import Report
+from storage_nodes.journal.rebuild.salvage import Salvage
 from storage_nodes.policy import policy
 
 Connection = psycopg.Connection[tuple[Any, ...]]
@@ -43,6 +44,16 @@ SELECT shards, id, storage_policy, layout, state, epoch, drives, size, cell_size
 FROM segment LEFT JOIN (
     SELECT id, array_agg(drive_and_shard) AS shards FROM found_shard GROUP BY id) found USING (id)
 ORDER BY id
+"""
+_ONE_SEGMENT = """
+SELECT ARRAY(SELECT drive_and_shard FROM found_shard WHERE id = s.id),
+       id, storage_policy, layout, state, epoch, drives, size, cell_size, confirmed
+FROM segment s WHERE id = %s
+"""
+_IN_USE_AGAIN = """
+WITH kept AS (DELETE FROM retired_layout WHERE (segment_id, epoch) = (%(id)s, %(epoch)s)),
+     forgotten AS (DELETE FROM segment_shard WHERE segment_id = %(id)s)
+UPDATE segment SET successor = NULL, sealed_at = coalesce(sealed_at, now()) WHERE id = %(id)s
 """
 _UNKNOWN_SEGMENTS = """
 SELECT array_agg(drive_and_shard), id FROM found_shard
@@ -129,7 +140,9 @@ class Reconciler:
         self._found: dict[UUID, Layouts] = defaultdict(
             lambda: defaultdict(lambda: defaultdict(dict))
         )
-        self._trashed: dict[ShardName, dict[int, Directory]] = defaultdict(dict)
+        self._trashed: dict[UUID, list[tuple[ShardName, int]]] = defaultdict(list)
+        # The unreadable segments that the drives which are away cannot complete either.
+        self._gone: set[UUID] = set()
         self.newest_epoch = 1
         self._learn(directories)
         self._stage_shards()
@@ -153,12 +166,13 @@ class Reconciler:
             elif segment.state == "open":
                 self._look_for_records(segment, began)
                 self._move_to_where_found(segment)
-                if self._reach(segment) and not self._present(segment):
+                if self._reach(segment) and not (self._present(segment) or self._settle(segment)):
                     lost.append(segment.id)
             elif not self._settle(segment):
                 lost.append(segment.id)
         for (unknown,) in self._with_shards(_UNKNOWN_SEGMENTS):
             self._quarantine(unknown, UNKNOWN)
+        lost += self._salvage()
         self._report.segments_lost = [str(each) for each in lost]
         [unreadable] = self._connection.execute(_UNREADABLE, (lost,)).fetchone() or (0,)
         self._report.versions_unreadable = unreadable
@@ -189,7 +203,30 @@ class Reconciler:
                 lost.append(segment.id)
         for (unknown,) in self._with_shards(_UNKNOWN_SEGMENTS) if quarantine else ():
             self._quarantine(unknown, UNKNOWN)
+        return lost + self._salvage()
+
+    def _salvage(self) -> list[UUID]:
+        if self._gone:
+            self._connection.execute("CREATE INDEX ON found_shard (id)")
+        salvage = Salvage(self._connection, self._by_drive, self._revive)
+        lost = salvage.run(set(self._gone))
+        if salvage.versions_found:
+            found = salvage.versions_found
+            self._report.notes.append(f"Versions found at an earlier location: {found}.")
         return lost
+
+    def _revive(self, segment_id: UUID) -> bool:
+        """Whether the segment can be read. A dead one that can is in use again afterwards."""
+        for row in list(self._with_shards(_ONE_SEGMENT, segment_id)):
+            segment = Segment(*row)
+            with self._connection.transaction():
+                if segment.state == "dead":
+                    segment.state = "stored" if segment.layout == "coded" else "sealed"
+                    self._use_again(segment)
+                if segment.state == "writing" or not self._settle(segment):
+                    raise psycopg.Rollback
+                return True
+        return False
 
     # -- what there is --------------------------------------------------------------------------
 
@@ -213,7 +250,7 @@ class Reconciler:
             )
         for drive, directory in self._by_drive.items():
             for name in directory.trashed:
-                self._trashed[name][drive] = directory
+                self._trashed[name.segment].append((name, drive))
             self._report.shards_damaged += [
                 f"{directory.path}: {name}: {why}" for name, why in directory.damaged.items()
             ]
@@ -229,10 +266,10 @@ class Reconciler:
                     self._report.shards_verified += 1
         self._connection.execute("ANALYZE found_shard")
 
-    def _with_shards(self, query: str) -> Iterator[list[Any]]:
+    def _with_shards(self, query: str, *parameters: object) -> Iterator[list[Any]]:
         """The rows of a query, without the first column, whose shards are put in `_found`."""
         with self._connection.cursor(name="segments") as cursor:
-            for shards, *row in cursor.execute(query):
+            for shards, *row in cursor.execute(query, parameters or None):
                 self._found.clear()
                 for drive, shard in map(_DECODER.decode, shards or ()):
                     name = shard.name
@@ -246,8 +283,14 @@ class Reconciler:
         self._restore_trashed(segment)
         present = self._present(segment)
         if len(present) < segment.needed and not self._may_be_away(segment, present):
-            self._adopt(segment)
+            self._restore_trashed(segment, every_layout=True)
+            if len(self._present(segment)) < segment.needed:
+                self._adopt(segment)
+            if len(self._present(segment)) < segment.needed:
+                self._adopt_copies(segment)
             present = self._present(segment)
+            if len(present) < segment.needed:
+                self._gone.add(segment.id)
         self._move_to_where_found(segment)
         # Where all are, their gateway was killed: which hold everything, repair finds out.
         short = segment.short if len(segment.short) < len(segment.drives) else set()
@@ -274,15 +317,14 @@ class Reconciler:
         away = sum(1 for drive in segment.drives if drive in self._away)
         return len(present) + away >= segment.needed and not self._complete_layouts(segment)
 
-    def _restore_trashed(self, segment: Segment) -> None:
-        for index, drive in enumerate(segment.drives):
-            name = ShardName(segment.id, segment.epoch, index)
-            directory = self._trashed.get(name, {}).get(drive)
-            holders = self._found.get(segment.id, {}).get(segment.epoch, {}).get(index, {})
-            if directory is None or drive in holders:
+    def _restore_trashed(self, segment: Segment, *, every_layout: bool = False) -> None:
+        named = {(segment.epoch, *shard) for shard in enumerate(segment.drives)}
+        for name, drive in self._trashed.get(segment.id, ()):
+            holders = self._found.get(segment.id, {}).get(name.epoch, {}).get(name.index, {})
+            if drive in holders or not (every_layout or (name.epoch, name.index, drive) in named):
                 continue
-            if (restored := directory.restore(name)) is not None:
-                self._found[segment.id][segment.epoch][index][drive] = restored
+            if (restored := self._by_drive[drive].restore(name)) is not None:
+                self._found[segment.id][name.epoch][name.index][drive] = restored
                 self._report.shards_restored += 1
 
     def _complete_layouts(self, segment: Segment) -> list[int]:
@@ -313,9 +355,28 @@ class Reconciler:
                 one.cell_size,
             )
             segment.confirmed = None
-            self._write(segment)
+            self._use_again(segment)
             self._report.layouts_adopted.append(f"{segment.id}: layout {epoch}")
             return
+
+    def _adopt_copies(self, segment: Segment) -> None:
+        """Go back to the copies that the segment had before it was encoded."""
+        for epoch, indexes in sorted(self._found.get(segment.id, {}).items(), reverse=True):
+            if any(one.layout == "coded" for held in indexes.values() for one in held.values()):
+                continue
+            width = max(policy(segment.policy).staged().width, max(indexes) + 1)
+            segment.drives = [min(indexes.get(index, [0])) for index in range(width)]
+            segment.layout, segment.state, segment.epoch = "replicated", "sealed", epoch
+            segment.cell_size = segment.confirmed = None
+            self._use_again(segment)
+            self._report.layouts_adopted.append(f"{segment.id}: layout {epoch}")
+            return
+
+    def _use_again(self, segment: Segment) -> None:
+        self._write(segment)
+        self._connection.execute(_IN_USE_AGAIN, {"id": segment.id, "epoch": segment.epoch})
+        if segment.state == "sealed" and policy(segment.policy).needed > 1:
+            self._connection.execute("SELECT owe('encode', %s)", (str(segment.id),))
 
     def _reach(self, segment: Segment) -> int:
         """How far extents reach; coding leaves out what lies behind the last one."""

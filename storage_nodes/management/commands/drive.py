@@ -7,7 +7,7 @@ from django.core.management.base import CommandError
 
 from objstore_core.django_helpers.commands import ACTOR, Answer, NounCommand, Options, number
 from objstore_core.jobs.progress_bar import wait_with_progress
-from storage_nodes.cluster import draining, drive_names, expansion
+from storage_nodes.cluster import draining, drive_names, expansion, replacement
 from storage_nodes.cluster import drives as drive_service
 from storage_nodes.cluster import status as cluster
 from storage_nodes.cluster.status_text import drive_row
@@ -52,6 +52,8 @@ class Command(NounCommand):
         group.add_argument("group", help="The drive group's name.")
         clear = self.verb("clear-fence", self.clear_fence, "Let a fenced drive be written again.")
         clear.add_argument("drive", help=_DRIVE_HELP)
+        new = self.verb("replace", self.replace, "Make a lost drive's empty directory a new drive.")
+        new.add_argument("drive", help=_DRIVE_HELP)
         remove = self.verb("remove", self.remove, "Permanently remove a drained or gone drive.")
         remove.add_argument("drive", help=_DRIVE_HELP)
         remove.add_argument(
@@ -103,6 +105,14 @@ class Command(NounCommand):
     def clear_fence(self, options: Options) -> Answer:
         drive = _drive(options["drive"])
         drive_service.clear_fence(drive, actor=ACTOR)
+        return cluster.drive_line(_drive(str(drive.pk)))
+
+    def replace(self, options: Options) -> Answer:
+        lost = _drive(options["drive"])
+        replacement.require_local(lost)
+        drive = replacement.replace(lost, actor=ACTOR)
+        if warning := system_disk.warning(Path(drive.path)):
+            self.stderr.write(warning)
         return cluster.drive_line(_drive(str(drive.pk)))
 
     def remove(self, options: Options) -> Answer:

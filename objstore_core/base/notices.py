@@ -1,0 +1,53 @@
+"""What a start found that needs an operator, kept in the home for the status and the dashboard."""
+
+from __future__ import annotations
+
+import json
+from contextlib import suppress
+from dataclasses import asdict, dataclass
+from pathlib import Path
+
+from objstore_core.base.io.files import replace_durably
+
+# Why the last start failed, why a recovery was refused, whether the keys are safe, and whether
+# this is a copy.
+START, RECOVERY, KEYS, COPY = "start", "recovery", "keys", "copy"
+# In `run`. It tells the runner that this host refuses requests because its database is outdated.
+OUTDATED_FILE = "outdated"
+
+
+@dataclass(frozen=True)
+class Notice:
+    """A cause, and what to do about it."""
+
+    problem: str
+    fix: str = ""
+    is_critical: bool = False
+
+    def __str__(self) -> str:
+        return f"{self.problem} {self.fix}".strip()
+
+
+def post(home: Path, topic: str, notice: Notice | None) -> None:
+    """Replace or withdraw the notice. A home that is full or does not exist gets none."""
+    file = home / "run" / f"{topic}.notice"
+    with suppress(OSError):
+        if notice is None:
+            file.unlink()
+        elif notice != read(home).get(topic):
+            replace_durably(file, json.dumps(asdict(notice)) + "\n")
+
+
+def signal_outdated(home: Path) -> None:
+    """Leave `OUTDATED_FILE` for the runner, if this home has one."""
+    with suppress(OSError):
+        (home / "run" / OUTDATED_FILE).touch()
+
+
+def read(home: Path) -> dict[str, Notice]:
+    """The current notices by topic."""
+    found = {}
+    for topic in (START, RECOVERY, KEYS, COPY):
+        with suppress(OSError, ValueError, TypeError):
+            found[topic] = Notice(**json.loads((home / "run" / f"{topic}.notice").read_bytes()))
+    return found

@@ -1,0 +1,142 @@
+"""What the runner's preparation does for this host's disks, at a start and when they change."""
+
+from __future__ import annotations
+
+import os
+from collections.abc import Iterator, Sequence
+from pathlib import Path
+from urllib.parse import quote
+
+from objstore_core.base import notices
+from objstore_core.base.config import Config, environment
+from objstore_core.base.db.conninfo import Connection
+from objstore_core.base.errors import InvalidRequest
+from objstore_site.hosts import membership
+from objstore_site.keys import on_drives
+from objstore_site.local.drives import all_drives
+from objstore_site.local.home import Home
+from objstore_site.recovery import comparison
+from objstore_site.server import contents, record
+from objstore_site.startup import location
+from storage_nodes.cluster import holds, replacement
+from storage_nodes.journal.rebuild.directories import open_all
+from storage_nodes.models import Drive
+from storage_nodes.node import added_drives, mounts, probe
+from storage_nodes.node.mounts import Position
+
+
+def present_drives(config: Config, given: Sequence[Path] = ()) -> list[Path]:
+    """The paths at which this store's drives respond."""
+    paths = probe.responsive(all_drives(config.home, given))
+    return location.formatted(paths, config.nodes.key_file)
+
+
+def restore_home(config: Config, given: Sequence[Path]) -> Iterator[str]:
+    """Take from the drives what a lost or outdated home lacks, and say what that was."""
+    drives = present_drives(config, given)
+    if on_drives.fetch(config, drives):
+        yield "The home lacked keys, which were taken from the drives."
+    theirs, own = location.newest(present_drives(config, given)), location.read(config.home)
+    if theirs is None or (own and own.generation >= theirs.generation):
+        return
+    # The recorded paths of a copy's drives are those of the original.
+    if any(str(path) in theirs.drives for path in drives):
+        for node, paths in theirs.added_drives.items():
+            state = config.home / "nodes" / Path(node).name
+            state.mkdir(parents=True, exist_ok=True)
+            added_drives.replace(state, [*added_drives.read(state), *map(Path, paths)])
+
+
+def is_embedded(config: Config, url: str) -> bool:
+    """Whether the URL is that of a server which this home runs."""
+    return f"{quote(str(Home(config.home).sockets()))}/" in url
+
+
+def is_alone(config: Config) -> bool:
+    """Whether this home has all nodes of its store."""
+    others = Drive.objects.exclude(state=Drive.State.REMOVED).exclude(node__name__in=_nodes(config))
+    return membership.read(config.home) is None and not others.exists()
+
+
+def needs_recovery(config: Config, connection: Connection, drives: Sequence[Path]) -> bool:
+    """Whether the database and the drives differ in a way that a start may put right."""
+    if config.database.serve_outdated or not is_alone(config):
+        return False
+    recorded, is_own = location.newest(drives), is_embedded(config, config.database.url)
+    if recorded and (recorded.has_other_hosts or (is_own and recorded.database_server)):
+        return False
+    directories = open_all(drives)[0]
+    if comparison.is_database_empty(connection):
+        # Otherwise the store's real database may be elsewhere, or on a disk that is not mounted.
+        was_embedded = recorded is not None or any(config.home.glob("postgresql.*"))
+        return is_own and was_embedded and any(one.journal() for one in directories)
+    known = set(Drive.objects.exclude(state=Drive.State.REMOVED).values_list("uuid", flat=True))
+    directories = [one for one in directories if one.drive in known]
+    checks = (comparison.drives_have_more, comparison.database_has_more)
+    return any(check(connection, directories) for check in checks)
+
+
+def take_in_new_disks(config: Config, *, actor: str) -> Iterator[str]:
+    """Replace each lost drive whose path is on an empty disk, and name the other missing ones."""
+    in_use = Drive.objects.exclude(state=Drive.State.REMOVED)
+    own = {
+        Path(one.path): one for one in in_use.filter(node__name__in=_nodes(config)).order_by("pk")
+    }
+    failures = probe.failures(own)
+    present = location.formatted(own.keys() - failures.keys(), config.nodes.key_file)
+    missing = {path: drive for path, drive in own.items() if path not in present}
+    recorded = location.newest([config.home, *present])
+    # If most disks are empty, the wrong volumes were mounted, and new data must not go there.
+    may_replace = 2 * len(missing) <= in_use.count() and not holds.refuses_requests()
+    for path, drive in missing.items():
+        before = recorded.drives.get(str(path)) if recorded else None
+        reason = f"{failures[path]}." if path in failures else ""
+        if not reason and before and before.is_unmounted():
+            reason = f"Its disk is not mounted at {before.mount}."
+        if not reason and may_replace and _is_new_disk(config.home, path, before):
+            try:
+                new = replacement.replace(drive, actor=actor)
+                yield f"The empty disk at {path} replaces drive {drive.pk} as drive {new.pk}."
+                continue
+            except InvalidRequest as error:
+                reason = f"{error.message}."
+        yield " ".join(replacement.advice(drive.pk, drive.path, Drive.State.GONE, reason))
+
+
+def save(config: Config) -> None:
+    """Leave the keys and the store's location on the drives, unless these have newer ones."""
+    if holds.current().ahead:
+        return
+    home, drives = Home(config.home), present_drives(config)
+    last = location.newest([home.path, *drives])
+    named = set(map(str, all_drives(home.path)))
+    positions = {path: one for path, one in (last.drives if last else {}).items() if path in named}
+    added = {state.name: added_drives.read(state) for state in home.path.glob("nodes/*/")}
+    database, redis = (
+        "" if is_embedded(config, url) or membership.read(home.path) else location.server_id(url)
+        for url in (config.database.url, config.redis.url)
+    )
+    current = location.Location(
+        home=Position.of(home.path),
+        database=Position.of(home.database_entry),
+        drives=positions | {str(path): Position.of(path) for path in drives},
+        added_drives={node: list(map(str, paths)) for node, paths in added.items() if paths},
+        database_server=database,
+        redis_server=redis,
+        certificates=environment().get(location.CERTIFICATES_VARIABLE, ""),
+        ignores_variables=(home.path / record.FILE).exists(),
+        has_other_hosts=not is_alone(config),
+    )
+    location.write(home.path, drives, current)
+    notices.post(home.path, notices.KEYS, on_drives.maintain(config, drives))
+
+
+def _is_new_disk(home: Path, path: Path, before: Position | None) -> bool:
+    if home == path.with_name(contents.HOME):  # the home shows that this disk is the right one
+        return set(os.listdir(path.parent)) <= {contents.HOME, "lost+found"}
+    return mounts.is_on_empty_disk(path, before)
+
+
+def _nodes(config: Config) -> list[str]:
+    numbers = range(1, config.cluster.nodes + 1)
+    return [membership.node_name(config.home, number) for number in numbers]

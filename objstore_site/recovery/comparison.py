@@ -1,0 +1,90 @@
+"""The quick comparison of the database and the drives that every start makes.
+
+It reads the drives' marks, lists their journals, and looks for the files of the newest segments.
+"""
+
+from __future__ import annotations
+
+from collections.abc import Sequence
+
+from objstore_core.base.db.conninfo import Connection
+from storage_nodes.formats.shard_name import ShardName
+from storage_nodes.journal.format import Place
+from storage_nodes.journal.rebuild import history, new_history
+from storage_nodes.journal.rebuild.directories import Directory
+from storage_nodes.policy import policy
+
+_SAMPLED_SEGMENTS = 500
+_STATE = "SELECT lineage, number, xid::text::bigint, id FROM journal_state"
+_HAS_CHANGE = "SELECT FROM change WHERE (xid, id) = (%s::text::xid8, %s)"
+_LAST_FILE = """
+SELECT p.last_number, p.drives FROM journal_placement p, journal_state s
+ WHERE p.last_number >= s.snapshot ORDER BY p.last_number DESC, p.recorded DESC LIMIT 1
+"""
+# Known damage is left out, or a store that has lost data would be recovered at every start.
+_NEWEST_SEGMENTS = f"""
+SELECT id, epoch, drives, layout, storage_policy
+  FROM (SELECT * FROM segment ORDER BY id DESC LIMIT {_SAMPLED_SEGMENTS}) s
+ WHERE state <> 'dead' AND EXISTS (SELECT FROM extent WHERE segment_id = s.id)
+   AND NOT EXISTS (SELECT FROM segment_shard WHERE segment_id = s.id)
+"""
+_WITH_TOO_FEW_SHARDS = """
+SELECT FROM segment s JOIN segment_shard b ON (b.segment_id, b.epoch) = (s.id, s.epoch)
+ WHERE b.state = 'missing' AND b.drive_id IS NOT NULL GROUP BY s.id
+HAVING cardinality(s.drives) - count(*) < CASE
+       WHEN s.layout = 'coded' THEN split_part(s.storage_policy, '-', 2)::integer ELSE 1 END
+"""
+
+
+def is_database_empty(connection: Connection) -> bool:
+    """Whether no store has ever registered a drive in this migrated database."""
+    return not connection.execute("SELECT FROM drive LIMIT 1").rowcount
+
+
+def drives_have_more(connection: Connection, directories: Sequence[Directory]) -> bool:
+    """Whether a drive was written by a database that had more than this one."""
+    if new_history.uncovered(connection, directories):
+        return True
+    if (state := connection.execute(_STATE).fetchone()) is None:
+        return False
+    lineage, number, *reached = state
+    if all(name.number <= number for one in directories for name in one.journal()):
+        return False
+    if (journal := history.find(directories)) is None:
+        return False
+    if journal.snapshot.name.number > number:
+        return True
+    # A kill between writing a file and recording it leaves the journal ahead of the cursor.
+    is_further = journal.lineage == lineage and journal.last > Place(*reached)
+    return is_further and not connection.execute(_HAS_CHANGE, journal.last).rowcount
+
+
+def database_has_more(connection: Connection, directories: Sequence[Directory]) -> bool:
+    """Whether the database names files that these local drives should have, and all lack."""
+    by_uuid = {one.drive: one for one in directories}
+    rows = connection.execute("SELECT id, uuid FROM drive")
+    drives = {number: by_uuid[uuid] for number, uuid in rows if uuid in by_uuid}
+    for last, holders in connection.execute(_LAST_FILE):
+        numbers = (name.number for one in directories for name in one.journal())
+        if drives.keys() & set(holders) and max(numbers, default=0) < last:
+            return True
+    for segment, epoch, holders, layout, name in connection.execute(_NEWEST_SEGMENTS):
+        possible = sum(
+            drive not in drives or _may_exist(drives[drive], ShardName(segment, epoch, index))
+            for index, drive in enumerate(holders)
+        )
+        if possible < (policy(name).needed if layout == "coded" else 1):
+            return True
+    return False
+
+
+def has_known_losses(connection: Connection) -> bool:
+    """Whether reads or checks have found a segment with too few files."""
+    return bool(connection.execute(_WITH_TOO_FEW_SHARDS).rowcount)
+
+
+def _may_exist(directory: Directory, name: ShardName) -> bool:
+    try:
+        return directory.file(name).exists()
+    except OSError:
+        return True

@@ -1,0 +1,1 @@
+"""What a start checks and repairs on disk, without a database."""

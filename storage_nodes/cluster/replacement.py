@@ -1,0 +1,65 @@
+"""Puts a new drive in the place of a lost one. Runs on the drive's host.
+
+The lost drive stays `gone` while any segment names it, so its disk can still be brought back. The
+health loop removes it afterwards.
+"""
+
+from __future__ import annotations
+
+import os
+from pathlib import Path
+
+from django.db import transaction
+
+from objstore_core.base.config import config
+from objstore_core.base.errors import InvalidRequest
+from objstore_core.django_helpers import statements
+from objstore_core.tenants import audit
+from storage_nodes.cluster import registration
+from storage_nodes.models import Drive
+from storage_nodes.node import probe
+from storage_nodes.node.identity import DriveRefused, format_drive
+
+REPLACED = "It was replaced, and is removed once its data is rebuilt."
+
+
+def replace(lost: Drive, *, actor: str) -> Drive:
+    """Format the lost drive's empty path, which its node then serves. Repair fills it."""
+    path = Path(lost.path)
+    if why := probe.failures([path]).get(path):
+        raise InvalidRequest(f"{path} cannot be used: {why}. Mount the new disk there first.")
+    try:
+        identity = format_drive(path, registration.cluster_key().cluster)
+    except (DriveRefused, OSError) as error:
+        raise InvalidRequest(f"User {os.geteuid()} cannot make {path} a drive: {error}") from None
+    if known := Drive.objects.filter(uuid=identity.drive).first():
+        raise InvalidRequest(f"{path} still holds drive {known.pk}, so nothing was replaced.")
+    with transaction.atomic():
+        statements.rows("SELECT drives_gone(ARRAY[%s::integer], '')", lost.pk)
+        Drive.objects.filter(pk=lost.pk).update(reason=REPLACED)
+        new = registration.drive_row(lost.node, path, identity.drive, lost.group)
+        Drive.objects.filter(pk=new.pk).update(weight=lost.weight)
+        audit.record(actor, "drive.replace", str(lost.pk), path=lost.path, by=new.pk)
+    return new
+
+
+def require_local(drive: Drive) -> None:
+    """Another host's drive may have the same path as one of ours."""
+    if not (config().home / "nodes" / drive.node.name).is_dir():
+        raise InvalidRequest(f"Run this on the host of {drive.node.name}, with that node's home.")
+
+
+def advice(number: int, path: str, state: str, reason: str) -> tuple[str, str]:
+    """What is wrong with a drive that is not in service, and what to do about it."""
+    if state == Drive.State.FENCED:
+        return (
+            f"Drive {number} at {path} takes no writes after {reason}.",
+            f"Correct that. If the fence stays, run `objstore drive clear-fence {number}`.",
+        )
+    problem = f"Drive {number} at {path} is missing. {reason}".strip()
+    if reason == REPLACED:
+        return problem, "Follow that with `objstore jobs list --family repair`."
+    return problem, (
+        "Mount its disk or an empty one there. To use the directory as it is, run"
+        f" `objstore drive replace {number}`."
+    )

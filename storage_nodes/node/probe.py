@@ -1,0 +1,93 @@
+"""Finds the directories that fail or hang, so that a start can leave them out.
+
+Each is tried in a child process, because a thread that hangs in a disk keeps its process from
+exiting. Hanging paths are passed on in the environment, so that a start waits for each only once.
+"""
+
+from __future__ import annotations
+
+import errno
+import json
+import os
+import select
+import signal
+from collections.abc import Iterable
+from contextlib import suppress
+from pathlib import Path
+from time import monotonic
+
+from objstore_core.base.config import change_environment, environment
+from storage_nodes.node.identity import IDENTITY
+
+HANGS = "It does not respond"
+# Long enough for a hard disk to spin up.
+TIMEOUT_S = 15.0
+_REMEMBER_S = 120.0
+_VARIABLE = "STORE_HANGING_PATHS"
+
+
+def failures(paths: Iterable[Path]) -> dict[Path, str]:
+    """Why each of these paths cannot be used. One that does not exist is no failure."""
+    remembered = json.loads(environment().get(_VARIABLE, "{}"))
+    hanging = {path: until for path, until in remembered.items() if until > monotonic()}
+    paths = list(dict.fromkeys(paths))
+    found = {path: HANGS for path in paths if any(map(path.is_relative_to, hanging))}
+    running = {path: _start(path) for path in paths if path not in found}
+    deadline = monotonic() + TIMEOUT_S
+    for path, (pid, pipe) in running.items():
+        number = _result(pid, pipe, deadline)
+        if number is None:
+            found[path], hanging[str(path)] = HANGS, monotonic() + _REMEMBER_S
+            change_environment({_VARIABLE: json.dumps(hanging)})
+        elif number not in (0, errno.ENOENT):
+            found[path] = os.strerror(number)
+    return found
+
+
+def responsive(paths: Iterable[Path]) -> list[Path]:
+    """The paths that neither fail nor hang."""
+    paths = list(paths)
+    failed = failures(paths)
+    return [path for path in paths if path not in failed]
+
+
+def _start(path: Path) -> tuple[int, int]:
+    reading, writing = os.pipe()
+    if pid := os.fork():
+        os.close(writing)
+        return pid, reading
+    try:
+        # A child that hangs must hold none of its parent's locks or pipes.
+        for descriptor in set(map(int, os.listdir("/proc/self/fd"))) - {writing}:
+            with suppress(OSError):
+                os.close(descriptor)
+        os.write(writing, bytes([_error_number(path)]))
+    finally:
+        os._exit(0)
+
+
+def _error_number(path: Path) -> int:
+    try:
+        os.statvfs(path)
+        if IDENTITY in os.listdir(path):
+            (path / IDENTITY).read_bytes()
+            with suppress(OSError):  # this waits on a frozen file system, and changes nothing
+                os.close(os.open(path / IDENTITY, os.O_WRONLY))
+    except OSError as error:
+        return error.errno or errno.EIO
+    return 0
+
+
+def _result(pid: int, pipe: int, deadline: float) -> int | None:
+    try:
+        poller = select.poll()
+        poller.register(pipe, select.POLLIN)
+        if not poller.poll(max(0.0, deadline - monotonic()) * 1000):
+            os.kill(pid, signal.SIGKILL)
+            return None
+        answer = os.read(pipe, 1)
+        with suppress(ChildProcessError):
+            os.waitpid(pid, 0)
+        return answer[0] if answer else 0
+    finally:
+        os.close(pipe)
