@@ -14,7 +14,7 @@ from rest_framework.exceptions import ValidationError
 from objstore_core.base.errors import StoreError
 from objstore_core.base.request_context import acting_as
 from objstore_core.django_helpers.commands import command_context
-from objstore_site.declarations import history, parsing
+from objstore_site.declarations import history, leftovers, parsing
 from objstore_site.declarations.kinds.keys import declared_secrets
 from objstore_site.declarations.problems import Refusal, invalid_file
 from objstore_site.declarations.report import Report
@@ -37,7 +37,8 @@ def apply(
         if not (dry_run or versions.was_applied()):
             # Hashing is slow, so it comes before any bucket is locked.
             context.keys.record(source.path.name, declared_secrets(resources))
-        report = _Run(source, Report(dry_run)).apply_all(resources)
+        kept = leftovers.find(context, resources)
+        report = _Run(source, Report(dry_run, kept=kept)).apply_all(resources)
         if dry_run:
             transaction.set_rollback(True)
             return report

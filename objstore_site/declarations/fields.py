@@ -9,15 +9,21 @@ from rest_framework import serializers
 from objstore_api.rest.serializers import Shape
 
 
+class ShortForm(dict[str, Any]):
+    """A setting that was given as `true` or `false`, which says nothing about its other fields."""
+
+
 class Switch(serializers.Field[Any, Any, Any, Any]):
-    """A setting for which `true` is short for `{enabled: true}`."""
+    """A setting that takes `true` or `false` besides its whole body."""
 
     def __init__(self, shape: Shape) -> None:
         super().__init__(required=False)
         self.shape = shape
 
     def to_internal_value(self, data: Any) -> Any:
-        return self.shape.run_validation(data if isinstance(data, dict) else {"enabled": data})
+        if isinstance(data, dict):
+            return self.shape.run_validation(data)
+        return ShortForm(self.shape.run_validation({"enabled": data}))
 
 
 def writable(field: Any, value: Any) -> Any:

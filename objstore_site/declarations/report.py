@@ -17,6 +17,7 @@ class Report:
     changes: list[Json] = field(default_factory=list)
     unchanged: int = 0
     skipped: list[str] = field(default_factory=list)
+    kept: list[Json] = field(default_factory=list)
 
     def add_change(self, resource: str, before: Json | None, after: Json) -> None:
         """Note the fields that differ, without the values of secrets."""
@@ -32,8 +33,8 @@ class Report:
         self.changes.append({"action": action, "resource": resource, "fields": fields})
 
     def to_text(self) -> str:
-        """A line for each change and each of its fields, and the totals."""
-        lines = []
+        """What is kept, each change with its fields, and the totals."""
+        lines = [f"keep {describe_kept(one)}" for one in self.kept]
         for change in self.changes:
             lines.append(f"{change['action']} {change['resource']}")
             for name, pair in change["fields"].items():
@@ -43,6 +44,12 @@ class Report:
         changed = f"{len(self.changes)} {'to change' if self.dry_run else 'changed'}"
         lines.append(f"{changed}, {self.unchanged} unchanged, {len(self.skipped)} skipped.")
         return "\n".join(lines)
+
+
+def describe_kept(kept: Json) -> str:
+    """An item of `Report.kept` as text."""
+    fields = f": {', '.join(kept['fields'])}" if kept["fields"] else ""
+    return f"{kept['resource']}{fields} (not in the file)"
 
 
 def _shown(value: object) -> str:

@@ -85,6 +85,23 @@ class Resource:
         fields = (self.read() or {}).items()
         return {name: value for name, value in fields if value and name not in SECRET_FIELDS}
 
+    def undeclared(self) -> list[str]:
+        """The fields that its entry leaves out, and whose stored value is not the default."""
+        defaults, current = self.defaults(), self.read() or {}
+        return [
+            name
+            for name, value in current.items()
+            if name not in self.wanted and (value != defaults[name] if name in defaults else value)
+        ]
+
+    def undeclared_parts(self) -> Iterator[Resource]:
+        """The stored entries within it that its entry leaves out."""
+        return iter(())
+
+    def defaults(self) -> Json:
+        """What a new one has in the fields that are not simply empty."""
+        return {}
+
     def differing(self, current: Json | None) -> Json:
         """The declared fields that differ from `current`."""
         present = current or {}

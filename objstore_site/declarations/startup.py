@@ -2,6 +2,7 @@
 
 from __future__ import annotations
 
+import logging
 from contextlib import suppress
 from importlib import import_module
 from pathlib import Path
@@ -11,7 +12,10 @@ from django.db import transaction
 from objstore_core.base.errors import StoreError
 from objstore_features.namespace import membership
 from objstore_site.declarations import history, references
+from objstore_site.declarations.report import describe_kept
 from objstore_site.declarations.source import InvalidFile, Source
+
+log = logging.getLogger(__name__)
 
 # In the home: the digest of the version that this host last applied.
 _DIGEST_FILE = "applied.digest"
@@ -52,12 +56,17 @@ def _is_outdated(versions: history.History, own: Path) -> bool:
 
 
 def _apply(source: Source, versions: history.History) -> list[str]:
+    is_edit = versions.latest_digest() not in (None, versions.digest)
     is_repeat = versions.latest_digest() == versions.digest
     # By name: most starts need none of the REST resources that it imports.
     report = import_module("objstore_site.declarations.applying").apply(source, versions)
     if not (report.skipped or versions.is_in_effect()):
         versions.record(complete=True)  # spares the next start the comparison
     warnings = list(report.skipped)
+    for kept in () if is_repeat else report.kept:
+        log.info("Kept %s", describe_kept(kept))
+        if is_edit and kept["fields"]:
+            warnings.append(f"{source.path} keeps {describe_kept(kept)}.")
     if is_repeat and report.changes:
         # This may undo what an operator did, such as adding a Deny or deleting a role.
         names = ", ".join(change["resource"] for change in report.changes)

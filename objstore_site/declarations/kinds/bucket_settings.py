@@ -26,8 +26,10 @@ from objstore_api.rest.resources import (
 )
 from objstore_api.rest.serializers import Shape, TagsSerializer, Text
 from objstore_core.base.errors import NoSuchConfiguration
+from objstore_core.tenants.limits import RANGES
 from objstore_core.tenants.models import Tenant
-from objstore_site.declarations.fields import Switch, writable
+from objstore_features.cdn.models import Cdn
+from objstore_site.declarations.fields import ShortForm, Switch, writable
 from objstore_site.declarations.resource import Resource
 from objstore_site.declarations.source import Json
 
@@ -65,6 +67,9 @@ class Setting(Resource):
         current = self.read()
         return {} if current is None or current == self.default else current
 
+    def undeclared(self) -> list[str]:
+        return super().undeclared() if isinstance(self.wanted, ShortForm) else []
+
     def _body(self, current: Json) -> Json:
         return self.wanted
 
@@ -96,7 +101,7 @@ class _Switched(Setting):
         return self._body(current) == current
 
     def _body(self, current: Json) -> Json:
-        return current | self.wanted if self.wanted.keys() == {"enabled"} else self.wanted
+        return current | self.wanted if isinstance(self.wanted, ShortForm) else self.wanted
 
 
 class _Tags(Setting):
@@ -139,15 +144,30 @@ class _Storage(Setting):
             shown["storage_policy"] = control.FOLLOW_DEFAULT
         return shown
 
+    def _body(self, current: Json) -> Json:
+        return self.default | self.wanted
+
 
 class _Limits(Setting):
     method = "PATCH"
+
+    def _body(self, current: Json) -> Json:
+        return dict.fromkeys(RANGES) | self.wanted
 
 
 class _Cdn(Setting):
     def read(self) -> Json | None:
         shown = super().read()
         return shown and {name: value for name, value in shown.items() if name != "url"}
+
+    def undeclared(self) -> list[str]:
+        return ["host"] if not self._body({})["host"] and self.read() else []
+
+    def _body(self, current: Json) -> Json:
+        """Without a host, the service keeps the stored one. Only a CDN's domain gives a default."""
+        network = Cdn.objects.filter(name=self.wanted["cdn"]).first()
+        default = f"{self.name}.{network.domain}" if network and network.domain else ""
+        return self.wanted | {"host": self.wanted.get("host") or default}
 
 
 def _digest(rule: Json) -> str:

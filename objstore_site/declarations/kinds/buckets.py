@@ -13,11 +13,18 @@ from objstore_core.base.config import config
 from objstore_core.base.errors import BucketAlreadyExists, InvalidArgument
 from objstore_core.base.names import check_bucket_name
 from objstore_core.tenants import accounts
+from objstore_site.declarations.fields import ShortForm
 from objstore_site.declarations.history import ACTOR
 from objstore_site.declarations.kinds.bucket_settings import SETTINGS
 from objstore_site.declarations.kinds.standbys import Standby
 from objstore_site.declarations.resource import Resource, Skipped
 from objstore_site.declarations.source import Json
+
+# The settings that consist of a bucket's document of the same name.
+_DOCUMENTS = {
+    "audit", "cors", "encryption", "iceberg", "intelligent_tiering", "lifecycle",
+    "logging", "object_lock", "ownership", "policy", "public_access", "replication", "website",
+}  # fmt: skip
 
 
 class BucketEntry(Shape):
@@ -43,7 +50,7 @@ class Bucket(Resource):
         parsed = ("cell", "standby", "versioning", "object_lock", "iceberg")
         self.wanted = given | {name: checked[name] for name in parsed if name in given}
         if self.wanted.get("object_lock", {}).get("enabled"):
-            self.wanted.setdefault("versioning", {"enabled": True})
+            self.wanted.setdefault("versioning", ShortForm(enabled=True))
 
     def parts(self) -> Iterator[Resource]:
         for kind in SETTINGS:
@@ -77,6 +84,15 @@ class Bucket(Resource):
         owner, region = accounts.find_tenant(self.tenant), config().s3.region
         control.create(owner.id, self.name, region=region, actor=ACTOR, claims_name=False)
         self._is_new = True
+
+    def undeclared(self) -> list[str]:
+        if self.read() is None:
+            return []
+        # Reading a setting takes a REST call, which a missing document makes needless.
+        rows = models.BucketDocument.objects.filter(bucket__name=self.name)
+        absent = _DOCUMENTS - set(rows.values_list("kind", flat=True))
+        kinds = [one for one in (*SETTINGS, Standby) if one.section not in (*self.wanted, *absent)]
+        return [one.section for one in kinds if one(self.context, self.tenant, self.name).export()]
 
     def before_commit(self) -> None:
         if self._is_new and (namespace := directory.joined()) is not None:

@@ -44,6 +44,9 @@ class EventTarget(Resource):
         else:
             self.context.api.call("PATCH", "event-targets/*", self.name, body=changes)
 
+    def defaults(self) -> Json:
+        return asdict(Destination(url="")) | {"kind": "webhook", "format": "s3"}
+
     def export(self) -> Json:
         defaults = asdict(Destination(url="")).items()
         return dict(item for item in super().export().items() if item not in defaults)

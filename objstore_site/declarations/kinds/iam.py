@@ -7,7 +7,7 @@ from typing import Any, ClassVar
 
 from objstore_api.rest.resources import iam, users
 from objstore_core.base.errors import NoSuchEntity
-from objstore_core.tenants.iam import external
+from objstore_core.tenants.iam import external, limits
 from objstore_core.tenants.iam.built_in import BUILT_IN
 from objstore_core.tenants.iam.entities import Entity
 from objstore_core.tenants.iam.models import IamGroup, IamRole, ManagedPolicy
@@ -58,6 +58,9 @@ class _Entity(Resource):
             self._create(changes)
         elif changes:
             self.context.api.call("PATCH", f"{self.route}/*", self._id(), body=changes)
+
+    def defaults(self) -> Json:
+        return {"path": "/", "policy": {"Statement": []}, "max_session_s": limits.SESSION_DEFAULT_S}
 
     def export(self) -> Json:
         defaults = {"path": "/", "policy": {"Statement": []}}.items()

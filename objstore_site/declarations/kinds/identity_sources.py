@@ -4,15 +4,17 @@ from __future__ import annotations
 
 from collections import Counter
 from collections.abc import Iterable, Iterator
-from dataclasses import dataclass
+from dataclasses import asdict, dataclass
 from typing import Any
 
 from rest_framework import serializers
 
 from objstore_api.rest.resources import identity_sources as rest
+from objstore_core.base.config import config
 from objstore_core.base.errors import InvalidArgument
 from objstore_core.tenants.iam.external import IdentitySource
-from objstore_features.identity import mappings, sources
+from objstore_core.tenants.models import Role
+from objstore_features.identity import mappings, options, sources
 from objstore_site.declarations.history import ACTOR
 from objstore_site.declarations.resource import Resource
 from objstore_site.declarations.source import Json
@@ -73,6 +75,18 @@ class Source(Resource):
             self.withhold(changes, "enabled", "The source stays disabled.")
         sources.update(ACTOR, self.name, **changes)
 
+    def defaults(self) -> Json:
+        fields = asdict(options.KINDS[self.wanted["kind"]]()) | {"enabled": True}
+        return {name: list(one) if isinstance(one, tuple) else one for name, one in fields.items()}
+
+    def undeclared_parts(self) -> Iterator[Resource]:
+        draft = IdentitySource(kind=self.wanted["kind"])
+        for section, kind in _MAPPED.items():
+            declared = [mappings.normalize(draft, subject) for subject in self._mapped[section]]
+            stored = mappings.listing().filter(source__name=self.name, kind=kind)
+            for mapping in stored.exclude(subject__in=declared):
+                yield Mapping(self.context, "", mapping.subject, source=self.name, kind=kind)
+
     def export(self) -> Json:
         entry = {name: value for name, value in (self.read() or {}).items() if name != "secret"}
         for mapping in mappings.listing().filter(source__name=self.name):
@@ -96,6 +110,13 @@ class Mapping(Resource):
 
     def write(self, current: Json | None) -> None:
         mappings.put(ACTOR, sources.find(self.source), self.kind, self.name, **self.wanted)
+
+    def defaults(self) -> Json:
+        owner = sources.find(self.source).tenant
+        return {
+            "role": Role.TENANT_USER,
+            "tenant": owner.name if owner else config().cluster.tenant,
+        }
 
 
 def _refuse_split_dn(field: str, bases: list[str]) -> None:

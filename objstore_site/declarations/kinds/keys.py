@@ -65,6 +65,9 @@ class Key(Resource):
         if changes:
             self.context.api.call("PATCH", "access-keys/*", self.name, body=changes)
 
+    def defaults(self) -> Json:
+        return {"enabled": True}
+
     def export(self) -> Json:
         entry = super().export()
         if "expires_at" in entry:

@@ -18,6 +18,11 @@ from objstore_site.declarations.source import Json
 class SshKeyEntry(SshKeyFields):
     expires_at = Instant(required=False, allow_null=True)
 
+    def get_fields(self) -> Json:
+        fields: Json = super().get_fields()
+        fields["root"].allow_blank = True  # leaving it out would keep the stored one
+        return fields
+
 
 class PublicKey(Resource):
     section, noun, shape, is_identity = "ssh_keys", "SSH key", SshKeyEntry, True
@@ -36,7 +41,7 @@ class PublicKey(Resource):
         if not all(self.name.partition("/")):
             raise InvalidArgument("Name an SSH key as USER/NAME.")
         self.wanted["public_key"], _ = ssh_keys.parse(self.wanted["public_key"])
-        if "root" in self.wanted:
+        if self.wanted.get("root"):
             self.wanted["root"] = ssh_keys.checked_root(self.wanted["root"])
 
     def read(self) -> Json | None:

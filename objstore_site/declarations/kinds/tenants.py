@@ -25,7 +25,11 @@ class Tenant(Resource):
 
     def parse(self, given: Any) -> None:
         super().parse(given)
-        self.wanted |= self.wanted.pop("limits", {})
+        if "limits" in self.wanted:
+            self.wanted |= dict.fromkeys(limits.RANGES) | self.wanted.pop("limits")
+
+    def defaults(self) -> Json:
+        return dict.fromkeys(limits.RANGES) | {"display_name": self.name}
 
     def read(self) -> Json | None:
         fields = (*TenantChangeSerializer().fields, *limits.RANGES)

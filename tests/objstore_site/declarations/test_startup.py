@@ -63,3 +63,9 @@ def test_only_a_file_that_never_worked_stops_the_start(api, name, start):
     assert "does not fit" in start("a", "{versioning: true, object_lock: false}")
     with pytest.raises(InvalidFile, match="cannot be turned off"):
         start("a", "{object_lock: false}")
+
+
+def test_a_start_names_a_setting_that_was_taken_out_of_the_file(name, start):
+    start("a", OLD)
+    assert f"keeps bucket {name}: tags" in start("a", "{}")
+    assert start("a", "{}") == ""
