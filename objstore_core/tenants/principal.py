@@ -17,6 +17,7 @@ from uuid import UUID
 
 from objstore_core.base import clock
 from objstore_core.base.errors import InvalidToken
+from objstore_core.tenants.policy.login_keys import LOGIN_NAME
 from objstore_core.tenants.policy.statements import EVERYONE, Policy
 from objstore_core.tenants.policy.tags import tag_keys
 
@@ -117,6 +118,7 @@ class Caller:
         session: Session | None = None,
         rate_limits: tuple[RateLimit, ...] = (),
         key_policy: Policy | None = None,
+        person_keys: Mapping[str, Sequence[str]] | None = None,
     ) -> None:
         self.key_id = key_id
         self.secret = secret
@@ -151,7 +153,7 @@ class Caller:
         # For a role's session, `user_id` and `user_name` are those of the role.
         kind = "role" if self.is_role else "user"
         self.arn = f"arn:aws:iam::{account_id}:" + ("root" if is_root else kind + path + user_name)
-        self.condition_keys = _condition_keys(self, tags or {})
+        self.condition_keys = _condition_keys(self, tags or {}, person_keys or {})
         arns = [self.arn]
         if session is not None and self.is_role:
             self.arn = f"arn:aws:sts::{account_id}:assumed-role/{user_name}/{session.name}"
@@ -207,7 +209,9 @@ def mfa_keys(claims: Mapping[str, Sequence[str]]) -> dict[str, Sequence[str]]:
     return {"aws:multifactorauthpresent": ("true",), "aws:multifactorauthage": age}
 
 
-def _condition_keys(caller: Caller, tags: Mapping[str, str]) -> dict[str, Sequence[str]]:
+def _condition_keys(
+    caller: Caller, tags: Mapping[str, str], person_keys: Mapping[str, Sequence[str]]
+) -> dict[str, Sequence[str]]:
     """The condition keys that depend on the caller alone."""
     kind, user_id, session = "User", str(caller.user_id), caller.session
     if caller.has_root_user:
@@ -224,6 +228,7 @@ def _condition_keys(caller: Caller, tags: Mapping[str, str]) -> dict[str, Sequen
         "sts:authentication": ("true" if session else "false",),
         **tag_keys("aws:principaltag", tags),
     }
+    keys |= {LOGIN_NAME: keys["aws:username"], **person_keys}
     if session is not None:
         keys |= session.claims
         keys |= {"aws:multifactorauthpresent": ("false",), **mfa_keys(session.claims)}

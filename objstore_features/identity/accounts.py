@@ -13,9 +13,10 @@ from django.db.models import Q
 from objstore_core.base import clock
 from objstore_core.base.errors import AccessDenied, ExpiredTokenException, IDPCommunicationError
 from objstore_core.django_helpers import statements
-from objstore_core.tenants.iam import principals
+from objstore_core.tenants.iam import entities, principals
 from objstore_core.tenants.iam.actors import lock_tenant
 from objstore_core.tenants.iam.external import ExternalAccount, IdentitySource
+from objstore_core.tenants.models import AccountUser
 from objstore_features.identity import dn, grants, local_rows, renames
 from objstore_features.identity.grants import Grant
 from objstore_features.identity.people import Person
@@ -57,6 +58,7 @@ def admit(source: IdentitySource, person: Person) -> ExternalAccount:
         )
     if account.user.suspended or account.user.tenant.suspended:
         raise AccessDenied("The user or its tenant is suspended.")
+    account.claims = person.claims  # a session has those of its own token, even an older one
     return account
 
 
@@ -71,9 +73,8 @@ def update(account: ExternalAccount, person: Person, *, force: bool = False) -> 
         return reconcile(account)
     if person.is_disabled:
         return mark_departed(account)
-    for base in () if force else person.empty_bases:
-        if any(dn.is_within(group, base) for group in account.groups):
-            raise IDPCommunicationError(f"The directory shows no group at all in {base}.")
+    if not force:
+        _require_visible(person, account.groups)
     if is_oidc and has_other_rights:
         # Credentials from a narrow token must not gain the rights of a wider one.
         local_rows.end_sessions(account)
@@ -85,6 +86,9 @@ def update(account: ExternalAccount, person: Person, *, force: bool = False) -> 
     if is_oidc or _values(account) != before:
         account.as_of = person.as_of
         account.save()
+        # Cached callers hold the person's condition keys.
+        lock_tenant(account.user.tenant_id)
+        entities.touch(AccountUser.objects.filter(pk=account.user_id))
     return reconcile(account)
 
 
@@ -143,6 +147,9 @@ def _create(source: IdentitySource, person: Person) -> ExternalAccount | None:
     grant = preview(source, person)
     if grant.tenant_id is None:
         return None
+    if person.empty_bases:
+        seen = source.mappings.filter(kind="group").values_list("entries", flat=True)
+        _require_visible(person, [name for entries in seen for name in entries.values()])
     renames.note_person(source, person)
     # Two histories of the database that both saw this first log-in then agree on the ids.
     account_id = uuid5(source.id, person.external_id)
@@ -154,6 +161,12 @@ def _create(source: IdentitySource, person: Person) -> ExternalAccount | None:
     local_rows.apply(account, grant)
     account.save(force_insert=True)
     return account
+
+
+def _require_visible(person: Person, known_groups: list[str]) -> None:
+    for base in person.empty_bases:
+        if any(dn.is_within(group, base) for group in known_groups):
+            raise IDPCommunicationError(f"The directory shows no group at all in {base}.")
 
 
 def _move(account: ExternalAccount, tenant_id: UUID) -> None:
@@ -182,6 +195,7 @@ def _copy(person: Person, account: ExternalAccount) -> None:
     account.name, account.groups = person.name, list(person.groups)
     account.group_ids = sorted(person.group_ids)
     account.claimed_policies = list(person.claimed_policies)
+    account.claims = person.claims
 
 
 def _values(account: ExternalAccount) -> list[object]:

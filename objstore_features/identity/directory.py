@@ -3,7 +3,7 @@
 from __future__ import annotations
 
 import importlib
-from collections.abc import Callable
+from collections.abc import Callable, Mapping, Sequence
 from functools import partial
 from typing import TYPE_CHECKING, TypeVar
 
@@ -12,10 +12,11 @@ from objstore_core.base.errors import IDPCommunicationError
 from objstore_core.base.io import deadline
 from objstore_core.tenants.iam.external import IdentitySource
 from objstore_features.identity import dn, filters, options, sources
+from objstore_features.identity.group_search import GroupSearch
 from objstore_features.identity.people import MAX_GROUPS, Person
 
 if TYPE_CHECKING:
-    from objstore_features.identity.ldap_connection import Connection, Entry
+    from objstore_features.identity.ldap_connection import Entry, Servers
 
 T = TypeVar("T")
 
@@ -34,7 +35,6 @@ _ACCOUNT_DISABLED = 0x2
 _TICKS_PER_S, _SECONDS_BEFORE_1970 = 10_000_000, 11_644_473_600
 # OpenLDAP's lock by an administrator. Other values are lock-outs, which anyone can cause.
 _PERMANENT_LOCK = "000001010000z"
-_GROUPS_PER_SEARCH = 50
 
 
 def ask(source: IdentitySource, question: Callable[[Directory], T]) -> T:
@@ -67,17 +67,20 @@ def _run(settings: options.LdapOptions, password: str, question: Callable[[Direc
 class Directory:
     """The questions that the store asks as the service account."""
 
-    def __init__(self, connection: Connection, settings: options.LdapOptions) -> None:
+    def __init__(self, connection: Servers, settings: options.LdapOptions) -> None:
         self._connection, self.options = connection, settings
         self._naming = filters.name_attributes(settings.user_filter)
         self._attributes = [*_ID_ATTRIBUTES, *_STATE_ATTRIBUTES, *{one[0] for one in self._naming}]
         self._any_user = filters.any_user(settings.user_filter)
+        # The error of each user base that a search had to do without.
+        self.base_problems: dict[str, str] = {}
 
     def by_name(self, name: str) -> Person | None:
         """The person who logs in with this name."""
         if not 0 < len(name) <= MAX_NAME_LENGTH or not name.isprintable():
             return None
-        return self._person(self._users(filters.fill(self.options.user_filter, name)))
+        query = filters.fill(self.options.user_filter, name)
+        return self._person(self._users(query, self.options.user_bases))
 
     def by_dn(self, name: str) -> Person | None:
         """The person with this normalized DN, if the user bases and the user filter admit them."""
@@ -91,12 +94,56 @@ class Directory:
 
     def follow(self, external_id: str, last_dn: str) -> Person | None:
         """A known person, who may have been renamed or moved."""
-        found = self.by_dn(last_dn)
-        if external_id == last_dn or (found and found.external_id in (external_id, last_dn)):
-            return found
-        attribute, _, value = external_id.partition(":")
-        has_id = f"({attribute}={filters.escape(bytes.fromhex(value))})"
-        return self._person(self._users(f"(&{self._any_user}{has_id})"))
+        entry = self.locate(external_id, last_dn, believes_empty=True)
+        return self.describe(entry) if entry else None
+
+    def locate(self, external_id: str, last_dn: str, *, believes_empty: bool) -> Entry | None:
+        """A known person's entry, if it is disabled or still a user's. None if they are gone.
+
+        It reads no group, and only an error in the person's own base is raised.
+        """
+        every = self.options.user_bases
+        own = [base for base in every if dn.is_within(last_dn, base)]
+        if entry := self._by_id(external_id, last_dn, own):
+            return entry
+        if not any(map(self.shows_users, own or every)) and not believes_empty:
+            bases = "; ".join(own or every)
+            raise IDPCommunicationError(f"The directory shows nobody at all in {bases}.")
+        # The server that has shown the base may not be the one that missed the person.
+        return self._by_id(external_id, last_dn, own)
+
+    def describe(
+        self,
+        entry: Entry,
+        known_groups: Mapping[str, str] | None = None,
+        *,
+        believes_empty: bool = False,
+    ) -> Person:
+        """The entry's person. `GroupSearch` explains the other arguments."""
+        now, subject, name = clock.now(), dn.normalize(entry.dn), self._name_of(entry)
+        search = GroupSearch(self, name, known_groups)
+        if not (disabled := is_disabled(entry)):
+            if not name:
+                message = f"The service account cannot read the name of {entry.dn}."
+                raise IDPCommunicationError(message)
+            search.run(entry.dn, believes_empty=believes_empty)
+        return Person(
+            external_id=self._id_of(entry) or subject,
+            subject=subject,
+            name=name.lower() or subject,
+            as_of=now,
+            groups=tuple(sorted(search.groups)),
+            group_ids={entry_id: group for group, entry_id in search.groups.items() if entry_id},
+            is_disabled=disabled,
+            bind_name=entry.dn,
+            empty_bases=tuple(search.empty_bases),
+            problems=tuple(search.problems.values()),
+        )
+
+    def groups_matching(self, base: str, query: str) -> dict[str, str]:
+        """Ids by DN. It stops once there are more than a person may have."""
+        entries = self._connection.search(base, query, _ID_ATTRIBUTES, first=MAX_GROUPS + 1)
+        return {one.dn: self._id_of(one) for one in entries}
 
     def has_group(self, name: str) -> bool:
         """Whether the group filter can find the entry with this normalized DN."""
@@ -121,14 +168,43 @@ class Directory:
 
     def has_password(self, person: Person, password: str) -> bool:
         """Bind as the person. Ask nothing else afterwards."""
+        # A server that lacks the entry would call the password wrong. This search moves past it.
+        if len(self.options.servers) > 1:
+            self._connection.search(person.bind_name, filters.ANY_ENTRY, first=1)
         return self._connection.bind(person.bind_name, password)
 
-    def _users(self, query: str) -> list[Entry]:
-        found = {
-            entry.dn: entry
-            for base in self.options.user_bases
-            for entry in self._connection.search(base, query, self._attributes, first=2)
-        }
+    def _by_id(self, external_id: str, last_dn: str, own_bases: list[str]) -> Entry | None:
+        found = []
+        if own_bases:
+            found = self._connection.read(last_dn, filters.ANY_ENTRY, self._attributes)
+            # The service account may not be allowed to search by object class.
+            found = found or self._connection.read(last_dn, self._any_user, self._attributes)
+        if external_id != last_dn and not (found and self._id_of(found[0]) in (external_id, "")):
+            attribute, _, value = external_id.partition(":")
+            has_id = f"({attribute}={filters.escape(bytes.fromhex(value))})"
+            found = self._users(has_id, own_bases or self.options.user_bases)
+        return next((one for one in found if is_disabled(one) or self._is_user(one)), None)
+
+    def _is_user(self, entry: Entry) -> bool:
+        """`_any_user` alone would also admit an address in another domain than the filter's."""
+        shows_name = any(attribute in entry.attributes for attribute, _, _ in self._naming)
+        if shows_name and not self._name_of(entry):
+            return False
+        return bool(self._connection.read(entry.dn, self._any_user))
+
+    def _users(self, query: str, required_bases: Sequence[str]) -> list[Entry]:
+        """An empty result is an error unless all of `required_bases` have answered."""
+        found, errors = {}, []
+        for base in self.options.user_bases:
+            try:
+                entries = self._connection.search(base, query, self._attributes, first=2)
+                found.update({entry.dn: entry for entry in entries})
+            except IDPCommunicationError as error:
+                self.base_problems[base] = error.message
+                if base in required_bases:
+                    errors.append(error)
+        if errors and not found:
+            raise errors[0]
         return list(found.values())
 
     def _person(self, entries: list[Entry]) -> Person | None:
@@ -136,24 +212,7 @@ class Directory:
             return None
         if len(entries) > 1:
             raise IDPCommunicationError(f"{entries[0].dn} and {entries[1].dn} have the same name.")
-        entry, now = entries[0], clock.now()
-        name, subject = self._name_of(entry), dn.normalize(entry.dn)
-        groups = self._groups(name, entry.dn)
-        return Person(
-            external_id=self._id_of(entry) or subject,
-            subject=subject,
-            name=name.lower(),
-            as_of=now,
-            groups=tuple(sorted(groups)),
-            group_ids={entry_id: group for group, entry_id in groups.items() if entry_id},
-            is_disabled=_is_disabled(entry),
-            bind_name=entry.dn,
-            empty_bases=tuple(
-                base
-                for base in self.options.group_bases
-                if not (any(dn.is_within(one, base) for one in groups) or self.shows_groups(base))
-            ),
-        )
+        return self.describe(entries[0])
 
     def _id_of(self, entry: Entry) -> str:
         for attribute in () if self.options.identify_by_dn else _ID_ATTRIBUTES:
@@ -170,28 +229,12 @@ class Directory:
                     name = value[len(before) : len(value) - len(after)]
                     if name and name.isprintable():
                         return name
-        raise IDPCommunicationError(f"The service account cannot read the name of {entry.dn}.")
-
-    def _groups(self, name: str, person_dn: str) -> dict[str, str]:
-        """The id of each group, by its normalized DN."""
-        template, pending = self.options.group_filter, [person_dn]
-        is_nested = self.options.nested_groups and filters.needs_recursion(template)
-        found: dict[str, str] = {}
-        while pending:
-            members, pending = pending[:_GROUPS_PER_SEARCH], pending[_GROUPS_PER_SEARCH:]
-            query = "".join(filters.fill(template, name, one) for one in members)
-            query = f"(|{query})" if len(members) > 1 else query
-            for base in self.options.group_bases:
-                entries = self._connection.search(base, query, _ID_ATTRIBUTES)
-                new = {one.dn: self._id_of(one) for one in entries if one.dn not in found}
-                found |= new
-                pending += new if is_nested else ()
-            if len(found) > MAX_GROUPS:
-                raise IDPCommunicationError(f"{person_dn} is in more than {MAX_GROUPS} groups.")
-        return {dn.normalize(group): entry_id for group, entry_id in found.items()}
+        return ""
 
 
-def _is_disabled(entry: Entry) -> bool:
+def is_disabled(entry: Entry) -> bool:
+    """Whether an administrator has disabled the account, or it has expired."""
+
     def number(attribute: str) -> int:
         return next((int(one) for one in entry.texts(attribute) if one.isdecimal()), 0)
 

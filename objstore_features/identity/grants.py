@@ -86,9 +86,14 @@ def _claimed_arns(account: ExternalAccount) -> list[str]:
     if source.kind != "oidc" or source.tenant is None:
         return []
     settings = options.load(source.kind, source.options)
+    claimed = set(account.claimed_policies)
+    if settings.policy_claim == settings.groups_claim and not account.claims:
+        # Release 0.4.0 recorded each word of a group's name as a policy.
+        is_text = len(account.groups) == 1
+        claimed &= set(map(str.strip, account.groups[0].split(",")) if is_text else account.groups)
     allowed = [
         name
-        for name in account.claimed_policies
+        for name in claimed
         if any(fnmatchcase(name, pattern) for pattern in settings.allowed_policies)
     ]
     found = [find_policy(source.tenant, name) for name in (*allowed, *settings.policies_for_all)]

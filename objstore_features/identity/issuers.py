@@ -18,6 +18,7 @@ from objstore_core.base import clock
 from objstore_core.base.errors import IDPCommunicationError, InvalidIdentityToken, ValidationError
 from objstore_core.tenants.iam import limits, oidc, oidc_login
 from objstore_core.tenants.iam.external import IdentitySource
+from objstore_core.tenants.policy import login_keys
 from objstore_features.identity import dn, options, sources
 from objstore_features.identity.people import MAX_GROUPS, Person
 
@@ -112,22 +113,37 @@ class Issuer:
         issued_at = claims.get("iat")
         if not isinstance(issued_at, int | float) or not issued_at > 0:
             raise InvalidIdentityToken("The token does not say when it was issued.")
-        if self.options.userinfo:
-            claims = {**self._userinfo(claims["sub"], access_token), **claims}
-        withheld = claims.get("_claim_names")
-        if isinstance(withheld, dict) and self.options.groups_claim in withheld:
-            raise InvalidIdentityToken("The issuer left the groups out, because they are too many.")
+        userinfo = self._userinfo(claims["sub"], access_token) if self.options.userinfo else {}
+        claims = _merged(claims, userinfo)
+        self._require_complete(claims)
+        groups = _values(claims, self.options.groups_claim)
         names = (claims.get(one) for one in ("preferred_username", "email", "sub"))
-        policies = ",".join(_values(claims, self.options.policy_claim)).replace(",", " ").split()
+        policies = _policy_names(claims, self.options.policy_claim)
         limits.check_count("policies in a claim", len(policies), MAX_GROUPS)
         return Person(
             external_id=json.dumps([claims["iss"], claims["sub"]]),
             subject=claims["sub"],
             name=str(next(filter(_is_text, names))),
             as_of=datetime.fromtimestamp(min(issued_at, clock.timestamp()), UTC),
-            groups=_values(claims, self.options.groups_claim),
+            groups=groups,
+            claims=login_keys.of_token({"groups": list(groups), **claims}),
             claimed_policies=tuple(sorted(set(policies))),
         )
+
+    def _require_complete(self, claims: Claims) -> None:
+        names = [self.options.groups_claim]
+        if self.options.allowed_policies:
+            names.append(self.options.policy_claim)
+        for name in filter(None, names):
+            # Entra ID can put groups into `roles`, and still reports their excess as `groups`.
+            are_groups = name in (self.options.groups_claim, "roles") and not _claim(claims, name)
+            if login_keys.is_withheld(claims, name) or (
+                are_groups and login_keys.is_withheld(claims, "groups")
+            ):
+                raise InvalidIdentityToken(
+                    f"The issuer left values of the claim {name} out of the token. Have it send"
+                    " only the groups that are assigned to this application."
+                )
 
     def _userinfo(self, subject: str, access_token: str) -> Claims:
         try:
@@ -140,14 +156,39 @@ class Issuer:
             raise IDPCommunicationError("The issuer refused the UserInfo request.") from None
         if claims.get("sub") != subject:
             raise InvalidIdentityToken("The access token is another person's.")
-        return claims
+        return oidc.without_unverified_email(claims)
 
 
-def _values(claims: Claims, name: str) -> tuple[str, ...]:
-    """The texts of a claim. Dots lead into nested objects, as in `realm_access.roles`."""
+def _merged(token: Claims, userinfo: Claims) -> Claims:
+    """The token's claims take precedence, but UserInfo can supply the groups that it omits."""
+    claims = {**userinfo, **token}
+    notices = (one.get("_claim_names") for one in (token, userinfo))
+    elsewhere = {name: "" for one in notices if isinstance(one, Mapping) for name in one}
+    has_all_groups = userinfo.get("groups") and not login_keys.is_withheld(userinfo, "groups")
+    if has_all_groups and login_keys.is_withheld(token, "groups"):
+        claims |= {"groups": userinfo["groups"], "hasgroups": False}
+        elsewhere.pop("groups", None)
+    return claims | {"_claim_names": elsewhere}
+
+
+def _policy_names(claims: Claims, name: str) -> list[str]:
+    """Commas separate names in a text and in `policy`. A listed group or role is one name."""
+    values = _values(claims, name)
+    if isinstance(_claim(claims, name), list) and not name.endswith("policy"):
+        return list(values)
+    return [one.strip() for value in values for one in value.split(",") if one.strip()]
+
+
+def _claim(claims: Claims, name: str) -> Any:
+    """Dots lead into nested objects, as in `realm_access.roles`."""
     value: Any = claims
     for step in [name] if name in claims else name.split("."):
         value = value.get(step) if isinstance(value, Mapping) else None
+    return value
+
+
+def _values(claims: Claims, name: str) -> tuple[str, ...]:
+    value = _claim(claims, name)
     listed = [
         one for one in (value if isinstance(value, list) else [value]) if one not in (None, "")
     ]

@@ -3,11 +3,11 @@
 from __future__ import annotations
 
 import ssl
-from collections.abc import Iterator, Sequence
-from contextlib import contextmanager, suppress
+from collections.abc import Callable, Iterator, Sequence
+from contextlib import closing, contextmanager, suppress
 from dataclasses import dataclass
 from functools import lru_cache
-from typing import Any
+from typing import Any, TypeVar
 from urllib.parse import urlsplit
 
 import ldap3
@@ -16,10 +16,18 @@ from ldap3.core.exceptions import LDAPException
 from ldap3.operation.search import parse_filter
 
 from objstore_core.base.errors import IDPCommunicationError
+from objstore_core.base.io import deadline
 from objstore_core.base.outbound import policy
 from objstore_features.identity.options import LdapOptions
 
+T = TypeVar("T")
+
 TIMEOUT_S = 5
+_PAGED_RESULTS = "1.2.840.113556.1.4.319"
+_PAGE_SIZE, _MAX_PAGES = 100, 2000
+# A server is not asked again once so many requests in a row have timed out or lost the connection.
+_MAX_BREAKS = 3
+_BROKEN = (LDAPException, OSError, UnicodeError)
 _MAX_CLAUSES = 100
 _REFUSED = (
     results.RESULT_INVALID_CREDENTIALS,
@@ -65,16 +73,36 @@ class Connection:
     ) -> list[Entry]:
         """All matches below a base that must exist, or only the `first` ones."""
         self._client.search(base, query, attributes=list(attributes), size_limit=first)
-        self._expect(
-            f"a search of {base}", *([results.RESULT_SIZE_LIMIT_EXCEEDED] if first else [])
-        )
-        return self._entries()
+        found = self._entries()
+        if self._client.result["result"] == results.RESULT_SIZE_LIMIT_EXCEEDED and found:
+            if 0 < first <= len(found):
+                return found
+            return self._paged(base, query, attributes, min(len(found), _PAGE_SIZE), first)
+        self._expect(f"a search of {base}")
+        return found
 
     def read(self, name: str, query: str, attributes: Sequence[str] = ()) -> list[Entry]:
         """The entry with this DN, if it exists and matches."""
         self._client.search(name, query, ldap3.BASE, attributes=list(attributes))
         self._expect(f"reading {name}", results.RESULT_NO_SUCH_OBJECT)
         return self._entries()
+
+    def _paged(
+        self, base: str, query: str, attributes: Sequence[str], size: int, first: int
+    ) -> list[Entry]:
+        """Only for a search that met the server's limit, since some servers refuse paging."""
+        found, cookie = [], None
+        for _ in range(_MAX_PAGES):
+            self._client.search(
+                base, query, attributes=list(attributes), paged_size=size, paged_cookie=cookie
+            )
+            self._expect(f"a search of {base}")
+            found += self._entries()
+            control = (self._client.result.get("controls") or {}).get(_PAGED_RESULTS)
+            cookie = control and control["value"]["cookie"]
+            if not cookie or 0 < first <= len(found):
+                return found
+        raise IDPCommunicationError(f"A search of {base} has more than {_MAX_PAGES} pages.")
 
     def _expect(self, request: str, *tolerated: int) -> None:
         result = self._client.result
@@ -90,34 +118,78 @@ class Connection:
         ]
 
 
-@contextmanager
-def connect(options: LdapOptions, password: str) -> Iterator[Connection]:
-    """The first server that accepts the service account."""
-    problems = []
-    for url in options.servers:
-        client, is_bound = None, False
-        try:
-            client = _client(url, options)
-            client.open(read_server_info=False)
-            needs_upgrade = options.start_tls and not client.server.ssl
-            if needs_upgrade and not client.start_tls(read_server_info=False):
-                raise IDPCommunicationError("StartTLS failed.")
-            connection = Connection(client)
-            if not (is_bound := connection.bind(options.bind_dn, password)):
-                raise IDPCommunicationError("The service account or its password is refused.")
-            yield connection
-            return
-        except IDPCommunicationError as error:
-            if is_bound:
-                raise
-            problems.append(f"{url}: {error.message}")
-        except (LDAPException, OSError, UnicodeError) as error:
-            problems.append(f"{url}: {(client and client.last_error) or error}.")
-            if is_bound:
-                break
-        finally:
+class Servers:
+    """A `Connection` that repeats a failed request at the next server, and then stays with it."""
+
+    def __init__(self, options: LdapOptions, password: str) -> None:
+        self._options, self._password = options, password
+        self._urls = list(dict.fromkeys(options.servers))
+        self._clients: dict[str, Any] = {}
+        self._breaks = dict.fromkeys(self._urls, 0)
+        self._errors: dict[str, str] = {}
+
+    def bind(self, name: str, password: str) -> bool:
+        """A wrong password is an answer, and is not tried at another server."""
+        return self.request(lambda one: one.bind(name, password))
+
+    def search(
+        self, base: str, query: str, attributes: Sequence[str] = (), *, first: int = 0
+    ) -> list[Entry]:
+        """See `Connection.search`."""
+        return self.request(lambda one: one.search(base, query, attributes, first=first))
+
+    def read(self, name: str, query: str, attributes: Sequence[str] = ()) -> list[Entry]:
+        """See `Connection.read`."""
+        return self.request(lambda one: one.read(name, query, attributes))
+
+    def request(self, send: Callable[[Connection], T]) -> T:
+        """The first answer. `IDPCommunicationError` has each server's error."""
+        for url in [one for one in self._urls if self._breaks[one] < _MAX_BREAKS]:
+            try:
+                answer = send(self._connection(url))
+            except IDPCommunicationError as error:
+                self._errors[url] = error.message
+            except _BROKEN as error:
+                client = self._clients.pop(url, None)
+                self._errors[url] = f"{(client and client.last_error) or error}."
+                self._breaks[url] += 1
+                _close(client)
+            else:
+                self._breaks[url] = 0
+                self._urls.insert(0, self._urls.pop(self._urls.index(url)))
+                return answer
+            deadline.progress()
+        problems = " ".join(f"{url}: {error}" for url, error in self._errors.items())
+        raise IDPCommunicationError(f"The directory cannot be used. {problems}")
+
+    def close(self) -> None:
+        """Close every connection."""
+        for client in self._clients.values():
             _close(client)
-    raise IDPCommunicationError(f"The directory cannot be used. {' '.join(problems)}")
+
+    def _connection(self, url: str) -> Connection:
+        if url in self._clients:
+            return Connection(self._clients[url])
+        # A server that does not get as far as accepting the service account has no second try.
+        breaks, self._breaks[url] = self._breaks[url], _MAX_BREAKS
+        client = self._clients[url] = _client(url, self._options)
+        client.open(read_server_info=False)
+        needs_upgrade = self._options.start_tls and not client.server.ssl
+        if needs_upgrade and not client.start_tls(read_server_info=False):
+            raise IDPCommunicationError("StartTLS failed.")
+        connection = Connection(client)
+        if not connection.bind(self._options.bind_dn, self._password):
+            raise IDPCommunicationError("The service account or its password is refused.")
+        self._breaks[url] = breaks
+        return connection
+
+
+@contextmanager
+def connect(options: LdapOptions, password: str) -> Iterator[Servers]:
+    """The directory's servers, of which one has accepted the service account."""
+    with closing(Servers(options, password)) as servers:
+        servers.request(lambda _: None)
+        yield servers
 
 
 def is_filter(text: str) -> bool:

@@ -104,8 +104,8 @@ class OidcOptions:
         return replace(
             self,
             scopes=_words("openid", *self.scopes),
-            allowed_policies=_words(*self.allowed_policies),
-            policies_for_all=_words(*self.policies_for_all),
+            allowed_policies=_policy_names("allowed_policies", self.allowed_policies),
+            policies_for_all=_policy_names("policies_for_all", self.policies_for_all),
         )
 
     @property
@@ -152,6 +152,14 @@ def _require(options: object, *names: str) -> None:
 
 def _words(*items: str) -> tuple[str, ...]:
     return tuple(dict.fromkeys(" ".join(items).replace(",", " ").split()))
+
+
+def _policy_names(option_name: str, items: tuple[str, ...]) -> tuple[str, ...]:
+    for name in re.split(r"[,\n]", ",".join(items)):
+        if len(name.split()) > 1:
+            message = f"{name.strip()!r} is not a policy's name. Separate names with commas."
+            raise ValidationError(message, field=option_name)
+    return _words(*items)
 
 
 def _check_certificates(pem: str) -> None:

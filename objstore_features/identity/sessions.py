@@ -33,7 +33,9 @@ def issue(
     if account.source.kind == "oidc":
         limit = clock.now() + timedelta(seconds=limits.ROLE_SESSION_MAX_S)
     person = f"{account.source}:{account.subject}"
-    return sessions.issue_for_login(account.user_id, person, duration_s, policy, limit)
+    return sessions.issue_for_login(
+        account.user_id, person, duration_s, policy, limit, account.claims
+    )
 
 
 def console_login(account: ExternalAccount) -> User:

@@ -9,17 +9,23 @@ from __future__ import annotations
 import logging
 from collections.abc import Callable, Iterator
 from functools import partial
-from uuid import UUID
+from typing import TYPE_CHECKING, TypeVar
 
-from django.db import transaction
+from django.db import DataError, IntegrityError, transaction
 
 from objstore_core.base import clock
 from objstore_core.base.errors import IDPCommunicationError, StoreError
 from objstore_core.base.io import deadline
 from objstore_core.tenants.iam.external import ExternalAccount, IdentitySource, SyncStatus
-from objstore_features.identity import accounts, directory, dn, grants, renames
+from objstore_features.identity import accounts, directory, renames
 from objstore_features.identity.directory import Directory
 from objstore_features.identity.people import Person
+
+if TYPE_CHECKING:
+    from objstore_features.identity.ldap_connection import Entry
+
+T = TypeVar("T")
+R = TypeVar("R")
 
 log = logging.getLogger(__name__)
 
@@ -27,7 +33,6 @@ log = logging.getLogger(__name__)
 MASS_DEPARTURE = 5
 _PER_CONNECTION = 50
 _DEPARTED = ExternalAccount.State.DEPARTED
-_Answer = Person | StoreError | None
 
 
 class Synchronization:
@@ -49,7 +54,9 @@ class Synchronization:
     def steps(self) -> Iterator[None]:
         """Yields after each account, which has a transaction of its own."""
         known = list(
-            self._source.accounts.only("source", "external_id", "subject", "state", "as_of")
+            self._source.accounts.only(
+                "source", "external_id", "subject", "state", "as_of", "groups"
+            )
         )
         asks = self._source.kind == "ldap" and self._source.enabled
         for account in known:
@@ -68,27 +75,32 @@ class Synchronization:
         SyncStatus.objects.update_or_create(source=self._source, defaults=outcome)
 
     def _ask_directory(self, known: list[ExternalAccount]) -> Iterator[None]:
+        """Departures come first, so that no error in a name or a group can delay one."""
+        directory.ask(self._source, lambda _: None)  # an outage costs one attempt, not one a batch
+        present, missing = {}, []
+        for account, entry in self._ask_each(known, self._locate):
+            if entry is None:
+                missing.append(account)
+            elif directory.is_disabled(entry):
+                self._change(account, accounts.mark_departed)
+            else:
+                present[account] = entry
+            yield
+        yield from self._remove_missing(missing, len(known))
         yield from self._identify_mapped_entries()
-        missing = []
-        for start in range(0, len(known) or 1, _PER_CONNECTION):
-            batch = known[start : start + _PER_CONNECTION]
-            answers = directory.ask(self._source, partial(self._look_up, batch))
-            for account in batch:
-                answer = answers[account.id]
-                if answer is None:
-                    missing.append(account)
-                elif isinstance(answer, StoreError):
-                    self._problems.append(answer.message)
-                else:
-                    self._change(
-                        account, partial(accounts.update, person=answer, force=self._force)
-                    )
-                yield
-        if len(missing) >= MASS_DEPARTURE and len(missing) > len(known) / 2 and not self._force:
-            raise IDPCommunicationError(
-                f"{len(missing)} of {len(known)} people are missing from the directory. If they"
-                f" have left, run `objstore identity sync {self._source} --force`."
+        yield from self._update(present)
+
+    def _locate(self, found: Directory, account: ExternalAccount) -> Entry | None:
+        return found.locate(account.external_id, account.subject, believes_empty=self._force)
+
+    def _remove_missing(self, missing: list[ExternalAccount], total: int) -> Iterator[None]:
+        if len(missing) >= MASS_DEPARTURE and len(missing) > total / 2 and not self._force:
+            self._problems.insert(
+                0,
+                f"{len(missing)} of {total} people are missing from the directory. If they"
+                f" have left, run `objstore identity sync {self._source} --force`.",
             )
+            return
         for account in missing:
             self._change(account, accounts.mark_departed)
             yield
@@ -96,36 +108,48 @@ class Synchronization:
     def _identify_mapped_entries(self) -> Iterator[None]:
         """An entry can be renamed before any of its people has logged in."""
         names = list(self._source.mappings.filter(entries={}).values_list("subject", flat=True))
-        for start in range(0, len(names), _PER_CONNECTION):
-            batch = names[start : start + _PER_CONNECTION]
-            seen = directory.ask(self._source, partial(self._ids_of, batch))
-            with transaction.atomic():
-                accounts.lock()
-                renames.note_entries(self._source, seen)
+        for name, entry_id in self._ask_each(names, Directory.id_at):
+            if entry_id:
+                with transaction.atomic():
+                    accounts.lock()
+                    renames.note_entries(self._source, {entry_id: name})
             yield
 
-    def _ids_of(self, names: list[str], found: Directory) -> dict[str, str]:
-        seen = {}
-        for name in names:
-            try:
-                if entry_id := found.id_at(name):
-                    seen[entry_id] = name
-            except StoreError as error:
-                self._problems.append(error.message)
-            deadline.progress()
-        return seen
+    def _update(self, present: dict[ExternalAccount, Entry]) -> Iterator[None]:
+        mapped = self._source.mappings.values_list("entries", flat=True)
+        ids = {name: entry_id for entries in mapped for entry_id, name in entries.items()}
 
-    def _look_up(self, batch: list[ExternalAccount], found: Directory) -> dict[UUID, _Answer]:
-        answers: dict[UUID, _Answer] = {}
-        for account in batch:
+        def describe(found: Directory, account: ExternalAccount) -> Person:
+            groups = {name: ids.get(name, "") for name in account.groups}
+            return found.describe(present[account], groups, believes_empty=self._force)
+
+        for account, person in self._ask_each(list(present), describe):
+            self._problems += person.problems
+            self._change(account, partial(accounts.update, person=person, force=self._force))
+            yield
+
+    def _ask_each(
+        self, items: list[T], question: Callable[[Directory, T], R]
+    ) -> Iterator[tuple[T, R]]:
+        """Each item with its answer. One that fails is left out, and noted as a problem."""
+
+        def ask_batch(batch: list[T], found: Directory) -> list[tuple[T, R]]:
+            answers = []
+            for item in batch:
+                try:
+                    answers.append((item, question(found, item)))
+                except StoreError as error:
+                    self._problems.append(error.message)
+                deadline.progress()
+            self._problems += found.base_problems.values()
+            return answers
+
+        for start in range(0, len(items), _PER_CONNECTION):
+            batch = items[start : start + _PER_CONNECTION]
             try:
-                answers[account.id] = found.follow(account.external_id, account.subject)
-                if answers[account.id] is None and not self._force:
-                    _require_other_users(found, account.subject)
-            except StoreError as error:
-                answers[account.id] = error
-            deadline.progress()
-        return answers
+                yield from directory.ask(self._source, partial(ask_batch, batch))
+            except IDPCommunicationError as error:
+                self._problems.append(error.message)
 
     def _change(self, seen: ExternalAccount, change: Callable[[ExternalAccount], None]) -> None:
         try:
@@ -138,12 +162,8 @@ class Synchronization:
                     change(account)
                     self._checked += 1
                     self._departed += account.state == _DEPARTED != seen.state
-        except IDPCommunicationError as error:
+        except StoreError as error:
             self._problems.append(error.message)
-
-
-def _require_other_users(found: Directory, subject: str) -> None:
-    every = found.options.user_bases
-    bases = [base for base in every if dn.is_within(subject, base)] or every
-    if not any(map(found.shows_users, bases)):
-        raise IDPCommunicationError(f"The directory shows nobody at all in {grants.listed(bases)}.")
+        except (DataError, IntegrityError):
+            log.exception("An account could not be saved")
+            self._problems.append(f"The account of {seen.subject} could not be saved.")

@@ -26,6 +26,7 @@ from objstore_site.hosts import (
     service,
     shared_settings,
     sharing,
+    stored_policies,
 )
 from objstore_site.hosts.findings import Finding
 from objstore_site.keys import status as key_status
@@ -208,5 +209,6 @@ _CHECKS: dict[str, tuple[Callable[[Config], Iterator[Finding]], str]] = {
     "service": (service.check_service, "Run `objstore cluster status`."),
     "backups": (backup_findings.check, "Run `objstore backup list`."),
     "file systems": (_file_systems, "Check that /proc and the drives are mounted."),
+    "policies": (stored_policies.check, stored_policies.FIX),
     "sharing": (sharing.check, "Run `objstore remote list` and `objstore events list`."),
 }

@@ -17,7 +17,7 @@ _ITEMIZED = ("attached_policies", "inline_policies", "client_ids")
 _GROUPS = {
     "iam_policy": {"versions", "default_version", "last_version"},
     "console_account": {"oidc_issuer", "oidc_subject"},
-    "identity_account": {"groups", "group_ids", "claimed_policies", "as_of"},
+    "identity_account": {"groups", "group_ids", "claimed_policies", "claims", "as_of"},
 }
 _INCIDENTAL = {"revision", "changed", "last_login", "last_step", "rotated", "rewrapped_version"}
 

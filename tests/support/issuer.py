@@ -27,11 +27,11 @@ class Issuer(ThreadingHTTPServer):
         self.claims, self.metadata, self.userinfo = {}, {}, {}
         self.paths, self.grants = [], {}
 
-    def token(self, key=None, **claims):
+    def token(self, key=None, header=(), **claims):
         usual = {"iss": self.url, "sub": self.subject, "aud": "app", "exp": int(time.time()) + 600}
         usual["iat"] = time.time()
         key = key or self.key
-        return jwt.encode({"alg": "ES256", "kid": key.kid}, usual | claims, key)
+        return jwt.encode({"alg": "ES256", "kid": key.kid, **dict(header)}, usual | claims, key)
 
 
 class _Handler(BaseHTTPRequestHandler):

@@ -89,6 +89,13 @@ class Slapd:
         self.process.kill()
         self.process.wait()
 
+    def limit_searches(self, limits):
+        """Restart with this `sizelimit`."""
+        self.stop()
+        with (self.directory / "slapd.conf").open("a") as file:
+            file.write(f"sizelimit {limits}\n")
+        self.start()
+
     def person(self, name, rdn=None, **more):
         dn = f"{rdn or f'uid={name}'},{PEOPLE}"
         attributes = {"uid": name, "cn": name, "sn": name, "userPassword": PASSWORD.encode()}

@@ -36,7 +36,8 @@ ACTIONS = {"iam": iam.ACTIONS | iam_policies.ACTIONS | iam_absent.ACTIONS, "sts"
 
 _WEB_IDENTITY = "AssumeRoleWithWebIdentity"
 _SERVICES = {name: service for service in ACTIONS for name in ACTIONS[service]}
-_SERVICES[_WEB_IDENTITY] = _SERVICES[sts.LDAP_IDENTITY] = "sts"
+_LOGINS = (sts.LDAP_IDENTITY, sts.CLIENT_GRANTS)
+_SERVICES |= dict.fromkeys((_WEB_IDENTITY, *_LOGINS), "sts")
 # Ignoring one of these would grant more than the client asked for.
 _MFA = ("SerialNumber", "TokenCode")
 _UNSUPPORTED = ("PermissionsBoundary", "ProviderId")
@@ -77,7 +78,7 @@ async def serve(call: Call, store: Store) -> Reply:
     for name in parameters.keys() & (_UNSUPPORTED if takes_mfa else _UNSUPPORTED + _MFA):
         raise OperationNotImplemented(f"{name} is not supported.")
     keys = connection_keys(call.peer, call.secure, call.headers)
-    if action == sts.LDAP_IDENTITY or (action == _WEB_IDENTITY and not sts.names_role(parameters)):
+    if action in _LOGINS or (action == _WEB_IDENTITY and not sts.names_role(parameters)):
         logins = importlib.import_module("objstore_api.s3.query.logins")
         result = await logins.serve(store, parameters, call.peer)
     elif action == _WEB_IDENTITY:

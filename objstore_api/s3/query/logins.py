@@ -11,15 +11,16 @@ from objstore_features.identity import passwords, sessions, web_identities
 
 
 async def serve(store: Store, given: Parameters, address: str) -> Result:
-    """AssumeRoleWithLDAPIdentity, or AssumeRoleWithWebIdentity without a role."""
+    """Exchange a directory password or an issuer's token for the person's own rights."""
     sts.require_no_role(given)
+    token_name = "Token" if given["Action"] == sts.CLIENT_GRANTS else "WebIdentityToken"
     duration_s, subject = given.integer("DurationSeconds"), None
     try:
         if given["Action"] == sts.LDAP_IDENTITY:
             name, password = given["LDAPUsername"], given["LDAPPassword"]
             account = await passwords.log_in(store, name, password, address)
         else:
-            token, access_token = given["WebIdentityToken"], given.get("WebIdentityAccessToken")
+            token, access_token = given[token_name], given.get("WebIdentityAccessToken")
             account = await web_identities.log_in(store, token, access_token)
             subject = account.subject
     except StoreError:
@@ -27,4 +28,4 @@ async def serve(store: Store, given: Parameters, address: str) -> Result:
         raise
     metrics.auth_success.add()
     issued = await store.control(sessions.issue, account, duration_s, given.get("Policy") or None)
-    return sts.render(issued) | {"SubjectFromWebIdentityToken": subject}
+    return sts.render(issued) | {f"SubjectFrom{token_name}": subject}

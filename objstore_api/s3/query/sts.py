@@ -20,6 +20,7 @@ _NO_ROLE = re.compile(r"(arn(:x+)+)?")
 # What MinIO derives from an issuer's client id. The token's audience says the same.
 _MINIO_ROLE = "arn:minio:iam:"
 LDAP_IDENTITY = "AssumeRoleWithLDAPIdentity"
+CLIENT_GRANTS = "AssumeRoleWithClientGrants"
 _ROLE_ONLY = ("Tags", "TransitiveTagKeys", "SourceIdentity", "ExternalId", "PolicyArns")
 
 

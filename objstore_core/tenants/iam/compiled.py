@@ -13,6 +13,7 @@ from uuid import UUID
 from objstore_core.base.config import config
 from objstore_core.tenants.iam.built_in import BUILT_IN
 from objstore_core.tenants.keyring import Keyring
+from objstore_core.tenants.policy import login_keys
 from objstore_core.tenants.policy.parser import compile_policy
 from objstore_core.tenants.policy.statements import Policy, Statement
 from objstore_core.tenants.principal import Session
@@ -28,6 +29,8 @@ def with_iam(fields: dict[str, Any], details_json: str, keys: Keyring) -> dict[s
         for statement in held_statements(text, holder, name)
     ]
     fields = fields | {"path": details["path"], "tags": details["tags"]}
+    if person := details.get("person"):
+        fields["person_keys"] = login_keys.load(login_keys.of_account(person))
     session = details.get("session")
     if narrowed := details.get("narrowed"):
         # The session beside it only makes earlier releases refuse the key (see `iam_details`).
@@ -65,7 +68,7 @@ def _session(row: dict[str, Any]) -> Session:
         name=row["name"] if row["role_id"] else None,
         issued_at=datetime.fromisoformat(row["created"]),
         policy=session_policy(row["policy"], row["managed"]),
-        claims=row["claims"],
+        claims=login_keys.load(row["claims"]),
         is_full_login=not (row["role_id"] or row["policy"] or row["source_key_id"]),
     )
 

@@ -82,6 +82,8 @@ class ExternalAccount(models.Model):
     groups = models.JSONField(default=list)
     group_ids = models.JSONField(default=list, db_default=models.Value([], models.JSONField()))
     claimed_policies = models.JSONField(default=list)
+    # The `jwt:` condition keys of the newest token.
+    claims = models.JSONField(default=dict, db_default=models.Value({}, models.JSONField()))
     # An answer or token from before this time is outdated.
     as_of = models.DateTimeField()
     user = models.OneToOneField("tenants.AccountUser", models.CASCADE, related_name="external")

@@ -108,7 +108,10 @@ def verify_with(token: str, discovery: Callable[..., Discovery]) -> dict[str, An
         except InvalidKeyIdError:
             keys = discovery(max_age_s=REFETCH_AFTER_S).keys
             claims = jwt.decode(token, keys, registry=registry).claims
-        required: Any = {name: {"essential": True} for name in ("sub", "aud", "exp")}
+        if not claims.get("aud"):
+            claims.pop("aud", None)  # the library refuses null
+        required: Any = {name: {"essential": True} for name in ("sub", "exp")}
+        required["aud" if "aud" in claims else "azp"] = {"essential": True}
         now = int(clock.timestamp())
         jwt.JWTClaimsRegistry(now=now, leeway=LEEWAY_S, **required).validate(claims)
         if not 0 < len(claims["sub"]) <= 255 or not limits.is_storable(claims["sub"]):
@@ -117,6 +120,11 @@ def verify_with(token: str, discovery: Callable[..., Discovery]) -> dict[str, An
         raise ExpiredTokenException() from None
     except _MALFORMED:
         raise InvalidIdentityToken() from None
+    return without_unverified_email(claims)
+
+
+def without_unverified_email(claims: dict[str, Any]) -> dict[str, Any]:
+    """Remove an address that the person may have chosen freely, and return the claims."""
     if claims.get("email_verified") not in (True, "true"):
         claims.pop("email", None)
     return claims
@@ -186,7 +194,10 @@ def _cleaned(token: str) -> str:
 
 
 def _registry() -> jws.JWSRegistry:
-    return jws.JWSRegistry(algorithms=ALGORITHMS, strict_check_header=False)
+    registry = jws.JWSRegistry(algorithms=ALGORITHMS, strict_check_header=False)
+    # The library's limits are too low for a certificate chain in `x5c`, and for large RSA keys.
+    registry.max_header_length = registry.max_signature_length = MAX_TOKEN_LENGTH
+    return registry
 
 
 def _fetch_discovery(issuer: str) -> tuple[Mapping[str, Any], KeySet]:

@@ -74,7 +74,7 @@ class Flow:
                 "The identity provider did not confirm the log-in."
             ) from None
         claims = self.verify(str(token))
-        audiences = claims["aud"] if isinstance(claims["aud"], list) else [claims["aud"]]
+        audiences = claims["aud"] if isinstance(claims.get("aud"), list) else [claims.get("aud")]
         if (
             claims["iss"] != self.metadata["issuer"]
             or self.client_id not in audiences

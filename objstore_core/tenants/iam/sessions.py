@@ -32,6 +32,7 @@ from objstore_core.tenants.iam.session_tags import SessionTags
 from objstore_core.tenants.keyring import keyring
 from objstore_core.tenants.minio.translation import translate
 from objstore_core.tenants.models import Tenant
+from objstore_core.tenants.policy import login_keys
 from objstore_core.tenants.policy.parser import parse_identity_policy, parse_trust_policy
 from objstore_core.tenants.policy.statements import EVERYONE
 from objstore_core.tenants.policy.vocabulary import CLAIMS
@@ -98,10 +99,15 @@ def assume_without_role(actor: Actor, duration_s: int | None, policy: str | None
 
 
 def issue_for_login(
-    user_id: UUID, person: str, duration_s: int | None, policy: str | None, limit: datetime | None
+    user_id: UUID,
+    person: str,
+    duration_s: int | None,
+    policy: str | None,
+    limit: datetime | None,
+    claims: login_keys.Stored | None = None,
 ) -> Credentials:
     """The same for a person whom an identity source has authenticated. It ends by `limit`."""
-    session = IamSession(user_id=user_id, issued_to=person)
+    session = IamSession(user_id=user_id, issued_to=person, claims=claims or {})
     return _issue_without_role(person, session, duration_s, policy, limit)
 
 
@@ -167,15 +173,14 @@ def assume_role_with_web_identity(
     provider = entities.lookup(role.tenant, OidcProvider, providers.name_of_url(claims["iss"]))
     if provider is None or provider.url.rstrip("/") != claims["iss"].rstrip("/"):
         raise InvalidIdentityToken("The role's tenant has no OIDC provider for this issuer.")
-    audience = next((one for one in _strings(claims["aud"]) if one in provider.client_ids), None)
+    audiences = _strings(claims.get("aud") or claims.get("azp"))
+    audience = next((one for one in audiences if one in provider.client_ids), None)
     if audience is None:
         raise InvalidIdentityToken("The token's audience is not a client id of the provider.")
-    prefix, given = provider.name.lower(), {**claims, "aud": audience}
-    keys = {f"{prefix}:{name}": _strings(given[name]) for name in CLAIMS if name in given}
-    keys["aws:federatedprovider"] = [provider.arn]
+    keys = _web_identity_keys(provider, {**claims, "aud": audience})
     tags = SessionTags.of_token(claims)
     actions, operation_keys = _needs(operation, role, request, tags)
-    context = context_of({**request_keys, **keys, **operation_keys})
+    context = context_of({**request_keys, **login_keys.load(keys), **operation_keys})
     arns = (provider.arn, provider.arn.replace(role.tenant.account_id, role.tenant.name, 1))
     names = [f"Federated:{arn}" for arn in arns]
     trust = parse_trust_policy(role.trust_policy, is_stored=True)
@@ -209,6 +214,18 @@ def revoke_of_role(actor: Actor, role_name: str) -> None:
     """End all present sessions of a role. It can be assumed again."""
     role = entities.find(actor, IamRole, role_name, "PutRolePolicy")
     actor.record("revoke_sessions", role, sessions=role.sessions.all().delete()[0])
+
+
+def _web_identity_keys(provider: OidcProvider, claims: Mapping[str, Any]) -> login_keys.Stored:
+    keys = login_keys.of_token(claims)
+    keys["aws:federatedprovider"] = [provider.arn]
+    for name in CLAIMS:
+        key = f"{provider.name.lower()}:{name}"
+        if login_keys.is_withheld(claims, name):
+            keys[key] = None
+        elif name in claims:
+            keys[key] = _strings(claims[name])
+    return keys
 
 
 def _mfa_claims(actor: Actor) -> dict[str, list[str]]:

@@ -6,13 +6,14 @@ import re
 from collections.abc import Mapping
 from typing import Any
 
+from objstore_core.tenants.policy import login_keys, variables
 from objstore_core.tenants.policy.conditions import parse_conditions
 from objstore_core.tenants.policy.patterns import no_context
 
 # Operator -> key -> values.
 Conditions = dict[str, dict[str, Any]]
 
-_USER_NAME_KEYS = ("aws:userid", "ldap:username")
+_USER_NAME_KEYS = {"aws:userid": "aws:username", "ldap:username": login_keys.LOGIN_NAME}
 _USER_NAME_VARIABLE = re.compile(r"\$\{(aws:userid|ldap:username)\}")
 # MinIO gives these the empty string when a request lacks them.
 _NEVER_ABSENT = ("s3:versionid", "aws:referer", "aws:useragent")
@@ -24,7 +25,7 @@ class NeverHolds(Exception):
 
 def with_our_variables(text: str) -> str:
     """The text with MinIO's variables for the user's name replaced by ours."""
-    return _USER_NAME_VARIABLE.sub("${aws:username}", text)
+    return _USER_NAME_VARIABLE.sub(lambda found: f"${{{_USER_NAME_KEYS[found[1]]}}}", text)
 
 
 def translate(element: object) -> tuple[Conditions, list[str]]:
@@ -55,7 +56,7 @@ def merged(first: Conditions, second: Conditions) -> Conditions:
 
 
 def _equivalent(operator: str, key: str, given: object) -> Conditions:
-    key = "aws:username" if key.lower() in _USER_NAME_KEYS else key
+    key = _USER_NAME_KEYS.get(key.lower(), key)
     values = [
         with_our_variables(one) if isinstance(one, str) else one
         for one in (given if isinstance(given, list) else [given])
@@ -65,6 +66,8 @@ def _equivalent(operator: str, key: str, given: object) -> Conditions:
         values = [one.removeprefix("/") if isinstance(one, str) else one for one in values]
     written = {operator: {key: values}}
     (condition,) = parse_conditions(written, variables=True)
+    if problem := next(variables.of_statement({"Condition": written}), None):
+        raise ValueError(problem)
     if key.lower() not in _NEVER_ABSENT:
         return written
     if_empty = condition.holds(lambda name: ("",) if name == key.lower() else ())

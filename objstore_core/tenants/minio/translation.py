@@ -14,7 +14,7 @@ from typing import Any
 from objstore_core.base.errors import MalformedPolicyDocument
 from objstore_core.tenants.minio import actions, conditions
 from objstore_core.tenants.minio.conditions import Conditions
-from objstore_core.tenants.policy import purposes
+from objstore_core.tenants.policy import purposes, variables
 from objstore_core.tenants.policy.parser import (
     ARN_PREFIX,
     MAX_POLICY_BYTES,
@@ -156,6 +156,7 @@ class _Translator:
         for problem in problems:
             outcome = "denies without that condition" if self._is_deny else "allows nothing"
             self._note(f"{problem}, so the statement {outcome}", is_loss=True)
+        problems += self._replace_unknown_variables()
         if problems and not self._is_deny:
             return []
         if "*" in self._actions and not self._not_action:
@@ -167,6 +168,16 @@ class _Translator:
                 self._note('as at MinIO, the action "*" applies to all buckets and to admin calls')
             self._resources, self._not_resource = ["*"], False
         return [*self._on_s3(), *self._on_other_services()]
+
+    def _replace_unknown_variables(self) -> list[str]:
+        """Make the resources cover whatever such a variable could mean. Returns the problems."""
+        problems = list(variables.of_statement({"Resource": self._resources}))
+        for problem in problems:
+            outcome = "denies for any value" if self._is_deny else "allows nothing"
+            self._note(f"{problem}, so the statement {outcome}", is_loss=True)
+        if problems and not self._not_resource:
+            self._resources = [re.sub(r"\$\{[^}]*\}?", "*", one) for one in self._resources]
+        return problems
 
     def _check_actions(self) -> None:
         for action in self._actions:

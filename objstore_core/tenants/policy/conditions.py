@@ -11,8 +11,15 @@ from decimal import Decimal, InvalidOperation
 from functools import lru_cache
 from typing import Any
 
-from objstore_core.tenants.policy import grantees, kms_keys
-from objstore_core.tenants.policy.patterns import Context, Implied, Inherited, Patterns, Undecided
+from objstore_core.tenants.policy import grantees, kms_keys, login_keys
+from objstore_core.tenants.policy.patterns import (
+    Context,
+    Implied,
+    Inherited,
+    Patterns,
+    Undecided,
+    Unknown,
+)
 from objstore_core.tenants.policy.vocabulary import normalize_key
 
 _Test = Callable[[str, Context], bool]
@@ -51,7 +58,9 @@ _IDENTIFYING_KEYS = {
 class Condition:
     """One operator applied to one key."""
 
-    def __init__(self, name: str, key: str, values: list[str], *, variables: bool) -> None:
+    def __init__(
+        self, name: str, key: str, values: list[str], *, variables: bool, is_deny: bool = False
+    ) -> None:
         self._quantifier, _, plain = name.rpartition(":")
         self._if_exists = plain.endswith("IfExists")
         plain = plain.removesuffix("IfExists")
@@ -68,8 +77,10 @@ class Condition:
         self._is_grant = self._key.startswith(grantees.CONDITION_KEY_PREFIX)
         if self._is_grant:
             values = [grantees.normalize(value) for value in values]
+        if self._key in login_keys.DN_KEYS:
+            values = [login_keys.normalize_dn(value) for value in values]
         self._values = values
-        self._test = _compile(self._operator, values, variables)
+        self._test = _compile(self._operator, values, variables, is_deny != self._negated)
         if self._key == kms_keys.CONDITION_KEY and self._operator in _STRINGS:
             test = _compile(self._operator, kms_keys.with_names(values), variables)
             self._test = lambda value, context: any(
@@ -83,6 +94,8 @@ class Condition:
 
     def holds(self, context: Context, *, is_deny: bool = False) -> bool:
         actual = context(self._key)
+        if not actual and isinstance(actual, Unknown):
+            return is_deny
         if self._operator == "Null":
             if isinstance(actual, Inherited):
                 raise Undecided
@@ -115,7 +128,7 @@ class Condition:
         )
 
 
-def parse_conditions(element: object, *, variables: bool) -> list[Condition]:
+def parse_conditions(element: object, *, variables: bool, is_deny: bool = False) -> list[Condition]:
     if not isinstance(element, Mapping):
         raise ValueError("Condition must be an object")
     conditions = []
@@ -127,17 +140,20 @@ def parse_conditions(element: object, *, variables: bool) -> list[Condition]:
             if not values or not all(isinstance(one, str | int | float) for one in values):
                 raise ValueError(f"{key!r} needs a string, number or boolean, or a list of them")
             texts = [str(one).lower() if isinstance(one, bool) else str(one) for one in values]
-            conditions.append(Condition(name, key, texts, variables=variables))
+            conditions.append(Condition(name, key, texts, variables=variables, is_deny=is_deny))
     return conditions
 
 
-def _compile(name: str, values: list[str], variables: bool) -> _Test:
+def _compile(
+    name: str, values: list[str], variables: bool, unstated_matches: bool = False
+) -> _Test:
     if name in _STRINGS:
         return Patterns(
             values,
             wildcards=_STRINGS[name],
             variables=variables,
             ignore_case=name.endswith("IgnoreCase"),
+            unstated_matches=unstated_matches,
         ).matches
     parse, compare = _COMPARISONS[name]
     expected = [parse(value) for value in values]

@@ -11,6 +11,7 @@ from objstore_core.base.errors import MalformedPolicy, MalformedPolicyDocument
 from objstore_core.tenants.policy.conditions import parse_conditions
 from objstore_core.tenants.policy.patterns import Patterns
 from objstore_core.tenants.policy.statements import EVERYONE, Decision, Policy, Statement
+from objstore_core.tenants.policy.variables import problems
 from objstore_core.tenants.policy.vocabulary import ACTIONS, TABLE_ACTIONS
 
 VERSIONS = ("2012-10-17", "2008-10-17")
@@ -31,7 +32,9 @@ def validate_user_policy(document: object) -> Policy:
     """Compile a policy that is about to be saved. `MalformedPolicyDocument` names the mistake."""
     try:
         _check_size(json.dumps(document))
-        return _compile(document, "user_policy", strict=True)
+        policy = _compile(document, "user_policy", strict=True)
+        _check_variables(document)
+        return policy
     except (ValueError, RecursionError) as error:
         raise MalformedPolicyDocument(f"Invalid policy: {error}.") from None
 
@@ -58,7 +61,10 @@ def parse_bucket_policy(text: str, bucket: str, *, is_stored: bool = False) -> P
         document = json.loads(text, object_pairs_hook=_without_duplicates)
         # Refuses what could not be sent back in a response: NaN and lone surrogates.
         json.dumps(document, ensure_ascii=False, allow_nan=False).encode()
-        return _compile(document, "bucket_policy", strict=True, bucket=bucket)
+        policy = _compile(document, "bucket_policy", strict=True, bucket=bucket)
+        if not is_stored:
+            _check_variables(document)
+        return policy
     except RecursionError:
         raise MalformedPolicy("Invalid policy: it is nested deeper than 6 levels.") from None
     except ValueError as error:
@@ -97,6 +103,9 @@ def _parse_iam(
             if given.get("Sid") and given["Sid"] in sids:
                 raise ValueError("another statement has the same Sid")
             sids.add(given.get("Sid"))
+        place = ""
+        if not is_stored:
+            _check_variables(document)
     except RecursionError:
         raise MalformedPolicyDocument("Invalid policy: it is nested too deeply.") from None
     except ValueError as error:
@@ -123,6 +132,11 @@ def _trust_statement(given: _Document, decision: Decision, variables: bool) -> S
         if action != "*" and not action.lower().startswith("sts:"):
             raise ValueError(f"the action {action!r} must start with sts:")
     return _statement({**given, "Resource": "*"}, decision, variables, "*")
+
+
+def _check_variables(document: Any) -> None:
+    if problem := next(problems(document), None):
+        raise ValueError(problem)
 
 
 def _check_size(text: str) -> None:
@@ -195,11 +209,17 @@ def _statement(
         decision=decision,
         actions=Patterns(_strings(_either(given, "Action"), "Action"), ignore_case=True),
         not_action="NotAction" in given,
-        resources=Patterns(_strings(_either(given, "Resource"), "Resource"), variables=variables),
+        resources=Patterns(
+            _strings(_either(given, "Resource"), "Resource"),
+            variables=variables,
+            unstated_matches=decision.allowed == ("NotResource" in given),
+        ),
         not_resource="NotResource" in given,
         principals=_principals(_either(given, "Principal")) if bucket else None,
         not_principal="NotPrincipal" in given,
-        conditions=parse_conditions(given.get("Condition", {}), variables=variables),
+        conditions=parse_conditions(
+            given.get("Condition", {}), variables=variables, is_deny=not decision.allowed
+        ),
     )
 
 

@@ -10,8 +10,8 @@ from objstore_core.tenants.policy.vocabulary import normalize_key
 # The values of a normalized condition key in the current request; empty if the key is absent.
 Context = Callable[[str], Sequence[str]]
 
-_VARIABLE = re.compile(r"\$\{([^{},]+)(?:, *'([^']*)' *)?\}")
-_ESCAPES = ("*", "?", "$")
+VARIABLE = re.compile(r"\$\{([^{},]+)(?:, *'([^']*)' *)?\}")
+ESCAPES = ("*", "?", "$")
 
 
 class Implied(tuple[str, ...]):
@@ -20,6 +20,14 @@ class Implied(tuple[str, ...]):
 
 class Inherited(tuple[str, ...]):
     """Values from an earlier request, which may or may not have named them."""
+
+
+class Unstated(tuple[str, ...]):
+    """A claim that a token lacks. As a variable, it can neither lift a Deny nor widen an Allow."""
+
+
+class Unknown(Unstated):
+    """A claim that may have any value. A condition on it holds in a Deny, and not in an Allow."""
 
 
 class Undecided(Exception):
@@ -40,13 +48,15 @@ class Patterns:
         wildcards: bool = True,
         variables: bool = False,
         ignore_case: bool = False,
+        unstated_matches: bool = False,
     ) -> None:
+        self._unstated_matches = unstated_matches
         self._wildcards = wildcards
         self._flags = re.DOTALL | (re.IGNORECASE if ignore_case else 0)
         self._templates: list[str] = []
         fixed = []
         for text in texts:
-            if variables and _VARIABLE.search(text):
+            if variables and VARIABLE.search(text):
                 self._expand(text, lambda _: ("",))
                 self._templates.append(text)
             else:
@@ -72,13 +82,14 @@ class Patterns:
         """A variable's value is literal text. Without a value or a default, nothing matches."""
         atoms: list[str | None] = []
         position = 0
-        for variable in _VARIABLE.finditer(template):
+        for variable in VARIABLE.finditer(template):
             name, default = variable.groups()
-            values = (name,) if name in _ESCAPES else context(normalize_key(name))
+            values = (name,) if name in ESCAPES else context(normalize_key(name))
             value = values[0] if len(values) == 1 else default
-            if value is None:
+            if value is None and not (self._unstated_matches and isinstance(values, Unstated)):
                 return "(?!)"
-            atoms += [*self._atoms(template[position : variable.start()]), re.escape(value)]
+            atoms += self._atoms(template[position : variable.start()])
+            atoms.append(None if value is None else re.escape(value))
             position = variable.end()
         return _regex(atoms + self._atoms(template[position:]))
 

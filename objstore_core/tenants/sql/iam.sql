@@ -93,6 +93,10 @@ BEGIN
                                       managed_documents(r.tenant_id, r.attached_policies))))
             FROM iam_role r WHERE r.id = s.role_id);
     END IF;
+    details := details || jsonb_build_object('person', (
+        SELECT jsonb_build_object('kind', (SELECT i.kind FROM identity_source i WHERE i.id = a.source_id),
+                                  'subject', a.subject, 'name', a.name, 'groups', a.groups, 'claims', a.claims)
+        FROM identity_account a WHERE a.user_id = the_user));
     RETURN details || jsonb_build_object('path', u.path, 'tags', u.tags, 'holders', (
         SELECT jsonb_agg(jsonb_build_array(h.name, h.inline, managed_documents(u.tenant_id, h.attached)))
         FROM (SELECT 'user ' || u.name, u.inline_policies, u.attached_policies

@@ -12,12 +12,23 @@ from django.db.models import F
 from django.test import Client
 from django_otp.oath import totp
 
+from buckets.models import BucketDocument
+from objstore_core.base.config import config, override
 from objstore_core.tenants import second_factor
 from objstore_core.tenants.iam import oidc
 from objstore_core.tenants.iam.external import ExternalAccount
+from objstore_core.tenants.iam.models import IamGroup
+from objstore_site.hosts import stored_policies
 from tests.support import issuer as issuers
 from tests.support.commands import run_json
-from tests.support.in_process.company_logins import exchange, new_key, remove_sources, role_of
+from tests.support.in_process.aws import Aws, allow, document, trust
+from tests.support.in_process.company_logins import (
+    exchange,
+    new_key,
+    remove_sources,
+    role_of,
+    writable,
+)
 
 SOURCE = "identity-sources/sso"
 
@@ -56,6 +67,10 @@ def test_a_mapped_group_gets_in_with_a_token_for_this_client(log_in, issuer, buc
         {"key": issuers.new_key("first")},
         {"groups": ["/data", 7]},
         {"_claim_names": {"groups": "elsewhere"}},
+        {"hasgroups": True},
+        {"hasgroups": "true", "groups": None},
+        {"aud": None},
+        {"aud": None, "azp": "another"},
     ):
         assert log_in(**claims) == "InvalidIdentityToken", claims
 
@@ -167,3 +182,90 @@ def test_a_file_cannot_map_two_spellings_of_one_dn(tmp_path):
 
     with pytest.raises(CommandError, match="declared twice"):
         run_json("apply", str(tmp_path / "store.json"))
+
+
+def test_access_tokens_and_long_headers_are_taken(site, log_in, issuer, bucket):
+    token = issuer.token(groups=["/data"], aud=None, azp="app", header={"x5c": ["A" * 4000]})
+    granted = exchange(site, Action="AssumeRoleWithClientGrants", Token=token)
+    assert granted.listing(bucket) == log_in(token).listing(bucket) == "OK"
+
+
+@pytest.mark.parametrize("claim", ["groups", "roles"])
+def test_a_listed_name_is_one_value(log_in, operator, bucket, claim):
+    operator.patch(SOURCE, {"allowed_policies": ["Wiki readwrite"]}, expect=400)
+    operator.patch(SOURCE, {"allowed_policies": ["*"], "policy_claim": claim}, expect=200)
+    for value in (["Former consoleAdmin"], ["Wiki, readwrite"], "Wiki readwrite"):
+        assert log_in(**{"groups": [], claim: value}) == "AccessDenied"
+    assert log_in(**{"groups": [], claim: ["readwrite"]}).listing(bucket) == "OK"
+    assert log_in(_claim_names={claim: "elsewhere"}) == "InvalidIdentityToken"
+
+
+def test_a_policy_from_a_split_name_is_taken_back_without_a_log_in(log_in, operator, bucket):
+    operator.patch(SOURCE, {"allowed_policies": ["*"], "policy_claim": "groups"}, expect=200)
+    session = log_in(groups=["readwrite"])
+    for groups, expected in ((["readwrite"], "OK"), (["Wiki readwrite"], "InvalidToken")):
+        ExternalAccount.objects.update(groups=groups, claims={})
+        run_json("identity", "sync", "sso")
+        assert session.listing(bucket) == expected
+
+
+def test_userinfo_can_supply_the_groups_that_a_token_omits(log_in, issuer, bucket):
+    run_json("identity", "set", "sso", "--userinfo")
+    assert log_in(groups=[], hasgroups=True) == "InvalidIdentityToken"
+    issuer.userinfo = {"groups": ["/data"], "email": "unverified@example.org"}
+    assert log_in(groups=[], hasgroups=True).listing(bucket) == "OK"
+    assert ExternalAccount.objects.get().claims["jwt:email"] is None
+
+
+def test_a_session_has_its_own_claims_and_a_key_the_newest(log_in, api, bucket):
+    home = allow("s3:PutObject", f"arn:aws:s3:::{bucket}/${{jwt:preferred_username}}/*")
+    Aws.of(api).iam.create_policy(PolicyName="home", PolicyDocument=document(home))
+    run_json("identity", "map", "sso", "--group", "homes", "--policy", "home")
+    first = log_in(groups=["homes"], preferred_username="ann")
+    key = new_key(api, "ann@sso")
+    assert writable(key, bucket, "ann", "anna") == ["ann"]
+
+    second = log_in(groups=["homes"], preferred_username="anna")
+
+    found = [writable(one, bucket, "ann", "anna") for one in (first, second, key)]
+    assert found == [["ann"], ["anna"], ["anna"]]
+
+
+def test_a_role_has_jwt_keys_and_keeps_a_deny_on_withheld_groups(site, api, issuer, bucket):
+    action, root = "AssumeRoleWithWebIdentity", Aws.of(api)
+    home = allow("s3:PutObject", f"arn:aws:s3:::{bucket}/${{jwt:sub}}/*")
+    temps = {"ForAnyValue:StringEquals": {f"{issuer.name}:groups": "temps"}}
+    with override(oidc={"issuers": [issuer.url]}):
+        made = root.iam.create_open_id_connect_provider(Url=issuer.url, ClientIDList=["app"])
+        trusted = trust(made["OpenIDConnectProviderArn"], f"sts:{action}", "Federated")
+        arn = root.new_role("web", trusted, home, home | {"Effect": "Deny", "Condition": temps})
+        for claims, expected in (
+            ({"aud": None, "azp": "app"}, ["person-1"]),
+            ({"hasgroups": True}, []),
+        ):
+            asked = {"RoleArn": arn, "RoleSessionName": "test", "Action": action}
+            session = exchange(site, WebIdentityToken=issuer.token(**claims), **asked)
+            assert writable(session, bucket, "person-1", "other") == expected
+
+
+def test_the_doctor_names_stored_policies_that_cannot_be_evaluated(api, bucket):
+    statement = allow("s3:GetObject", f"arn:aws:s3:::{bucket}/${{jwt:sub}}", Principal="*")
+    good = document(statement | {"Effect": "Deny"})
+    Aws.of(api).s3.put_bucket_policy(Bucket=bucket, Policy=good)
+    rows = BucketDocument.objects.filter(bucket__name=bucket, kind="policy")
+    rows.update(body=(bad := good.replace("jwt:sub", "jwt:team")))
+    group = IamGroup.objects.create(
+        tenant=api.tenant, name="g", inline_policies={"old": bad, "new": good}
+    )
+
+    found = [one.problem for one in stored_policies.check(config())]
+
+    group.delete()
+    rows.delete()
+    assert found == [
+        f"The {name}, statement 1: the variable ${{jwt:team}} is unknown."
+        for name in (
+            f"inline policy old of the group {api.tenant.name}/g",
+            f"policy of the bucket {bucket}",
+        )
+    ]

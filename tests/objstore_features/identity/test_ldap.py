@@ -16,6 +16,7 @@ from objstore_core.base.names import random_hex
 from objstore_core.tenants.iam.actors import Actor
 from objstore_core.tenants.iam.external import ExternalAccount
 from objstore_core.tenants.minio import users
+from objstore_core.tenants.minio.translation import translate
 from objstore_core.tenants.models import AccessKey, Audit, ConsoleAccount
 from objstore_features.identity import directory, minio, sources
 from objstore_features.importing import iam_export, identity_sources
@@ -26,11 +27,24 @@ from tests.support import ssh_keys
 from tests.support.commands import run, run_json
 from tests.support.iam_exports import EMPTY, archive, policy
 from tests.support.in_process.aws import Aws, allow, document, error_of, trust
-from tests.support.in_process.company_logins import exchange, new_key, remove_sources, role_of
+from tests.support.in_process.company_logins import (
+    exchange,
+    new_key,
+    remove_sources,
+    role_of,
+    writable,
+)
 from tests.support.in_process.sftp import running_sftp
 from tests.support.local_store import wait_for
 from tests.support.sftp_clients import connected
-from tests.support.slapd import BASE, GROUPS, PASSWORD, PEOPLE, SERVICE_PASSWORD, running_slapd
+from tests.support.slapd import (
+    BASE,
+    GROUPS,
+    PASSWORD,
+    PEOPLE,
+    SERVICE_PASSWORD,
+    running_slapd,
+)
 
 SOURCE, WRONG = "identity-sources/corp", "WrongDirectoryPassword"
 
@@ -486,3 +500,99 @@ def test_sftp_takes_the_password_until_the_person_leaves(corp, api, slapd, bucke
         corp.sync()
         wait_for(lambda: sftp.get_channel().closed, "the end of the connection")
     assert api.get(f"ssh-keys/{key['id']}").json()["revoked"]
+
+
+@pytest.mark.parametrize("fault", ["address", "no address", "group base", "user base"])
+def test_a_disabled_person_departs_whatever_else_fails(corp, slapd, bucket, fault):
+    slapd.set(slapd.analyst, mail=["analyst@example.org"])
+    corp.set(user_filter="(mail=%s@example.org)")
+    key, absent = corp.key(), f"ou=absent,{BASE}"
+    slapd.set(slapd.analyst, userAccountControl=[514])
+    if fault == "group base":
+        corp.set(group_bases=[absent, GROUPS])
+    elif fault == "user base":
+        corp.set(user_bases=[absent, PEOPLE])
+        slapd.admin.modify_dn(slapd.analyst, "uid=former")
+    else:
+        slapd.set(slapd.analyst, mail=["analyst@former.example.org"] if fault == "address" else [])
+
+    corp.sync(400 if fault == "user base" else 200)
+
+    assert key.listing(bucket) == "AccountProblem"
+
+
+def test_an_address_that_no_longer_fits_the_filter_is_a_departure(corp, slapd):
+    slapd.set(slapd.analyst, mail=["analyst@example.org"])
+    corp.set(user_filter="(mail=%s@example.org)")
+    corp.log_in()
+    slapd.set(slapd.analyst, mail=["analyst@former.example.org"])
+    assert corp.sync()["departed"] == 1
+
+
+def test_a_failing_user_base_holds_up_nobody_in_another(corp, slapd, bucket):
+    corp.set(user_bases=[f"ou=absent,{BASE}", PEOPLE])
+    key = corp.key()
+    slapd.admin.delete(slapd.analyst)
+
+    assert "ou=absent" in corp.sync(400)["detail"]
+    assert key.listing(bucket) == "AccountProblem"
+
+
+@pytest.mark.parametrize("hidden", ["base", "group"])
+def test_a_failing_group_base_keeps_its_groups_while_others_change(corp, slapd, bucket, hidden):
+    slapd.admin.add(base := f"ou=more,{BASE}", "organizationalUnit")
+    slapd.admin.add(
+        group := f"cn=temps,{base}", "groupOfNames", {"member": [slapd.analyst, slapd.guest]}
+    )
+    corp.set(group_bases=[base, GROUPS])
+    corp.map(group, "diagnostics")
+    corp.deny_listing(slapd.group("outer", group))
+    key = corp.key()
+    slapd.set(base if hidden == "base" else group, description=["hidden"])
+    slapd.set_members(slapd.data, slapd.analyst, slapd.guest)
+
+    assert base in corp.sync(400)["detail"]
+    assert corp.log_in() == corp.log_in("guest") == "IDPCommunicationError"
+    assert (key.listing(bucket), writable(key, bucket, "a")) == ("AccessDenied", ["a"])
+    slapd.set_members(slapd.data)
+    corp.sync(400)
+    assert writable(key, bucket, "a") == []
+
+
+def test_groups_beyond_the_size_limit_are_paged_or_refused(corp, slapd, bucket):
+    groups = [slapd.group(f"g{number}", slapd.analyst) for number in range(7)]
+    corp.deny_listing(groups[-1])
+    slapd.limit_searches("3")
+    assert corp.log_in() == "IDPCommunicationError"
+
+    slapd.limit_searches("size=3 size.pr=3 size.prtotal=unlimited")  # like Active Directory
+    assert corp.log_in().listing(bucket) == "AccessDenied"
+    assert len(ExternalAccount.objects.get().groups) == 8
+
+
+@pytest.mark.parametrize("by_dn", [False, True])
+def test_a_failed_search_tries_the_next_server(corp, slapd, bucket, tmp_path_factory, by_dn):
+    with running_slapd(tmp_path_factory.mktemp("replica")) as replica:
+        for entry in (replica.analyst, replica.guest, PEOPLE):
+            replica.admin.delete(entry)
+        corp.set(servers=[replica.url, slapd.url], identify_by_dn=by_dn)
+        key = corp.key()
+        assert corp.sync() == {"checked": 1, "departed": 0}
+    assert key.listing(bucket) == "OK"
+
+
+@pytest.mark.parametrize("is_minios", [False, True])
+def test_policies_see_the_directorys_name_and_groups(corp, api, slapd, bucket, is_minios):
+    person, temps = slapd.person("ann lee"), slapd.group("temps")
+    home = allow("s3:PutObject", f"arn:aws:s3:::{bucket}/${{ldap:username}}/*")
+    both = {"ForAnyValue:StringEquals": {"ldap:groups": temps.upper(), "ldap:user": person.upper()}}
+    text = document(home, home | {"Effect": "Deny", "Condition": both})
+    text = translate(text).document if is_minios else text
+    Aws.of(api).iam.create_policy(PolicyName="home", PolicyDocument=text)
+    corp.map(person, "home", kind="user")
+    session = corp.log_in("Ann Lee")
+    assert writable(session, bucket, "ann lee", "other") == ["ann lee"]
+
+    slapd.set_members(temps, person)
+    corp.sync()
+    assert writable(session, bucket, "ann lee") == []

@@ -4,6 +4,7 @@ import re
 from urllib.parse import urlencode
 
 from axes.models import AccessAttempt
+from botocore.exceptions import ClientError
 
 from objstore_core.tenants.iam.external import IdentitySource
 from objstore_features.identity import sources
@@ -20,6 +21,19 @@ def exchange(site, **parameters):
 def new_key(api, user):
     made = api.post("access-keys", {"user": user}, expect=201).json()
     return Aws(api.site, {"AccessKeyId": made["access_key"], "SecretAccessKey": made["secret_key"]})
+
+
+def writable(client, bucket, *folders):
+    """The folders in which the client may write."""
+    allowed = []
+    for folder in folders:
+        try:
+            client.s3.put_object(Bucket=bucket, Key=f"{folder}/file")
+            allowed.append(folder)
+        except ClientError as error:
+            if error.response["Error"]["Code"] != "AccessDenied":
+                raise
+    return allowed
 
 
 def role_of(browser):
