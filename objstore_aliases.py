@@ -22,6 +22,8 @@ if TYPE_CHECKING:
 # `OLD -> NEW` renames a module, or a package with all that is in it. `OLD -> NEW: a b` moves the
 # modules a and b from one package to another. Within OLD, a renamed package has its new name.
 _TABLE = """
+# Paths of 0.4.0
+objstore_site.server -> objstore_features.minio_config: brokers identity webhooks
 # Paths of 0.3.0
 activity -> objstore_features.activity
 core -> objstore_core.base

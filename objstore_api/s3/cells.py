@@ -180,7 +180,7 @@ def _is_query(scope: Scope) -> bool:
 async def _of_minio_route(router: Router, here: Membership, scope: Scope) -> Destination:
     """Changes of identities go to the directory, and quotas to their bucket's home."""
     own, route = Destination(here.cell), minio_calls.find(scope["method"], scope["raw_path"])
-    if route is None:
+    if route is None or route.is_local:
         return own
     if not route.is_for_bucket:
         is_read = scope["method"] == "GET"

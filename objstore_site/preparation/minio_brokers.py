@@ -11,7 +11,8 @@ from objstore_features.events import targets
 from objstore_features.events.brokers.files import read_option
 from objstore_features.events.models import EventTarget
 from objstore_features.events.senders import Destination
-from objstore_site.server import brokers, variables
+from objstore_features.minio_config import brokers
+from objstore_site.server import variables
 
 
 @transaction.atomic

@@ -7,8 +7,8 @@ from collections.abc import Mapping
 from pathlib import Path
 
 from objstore_core.base.settings.sources import RawValue, is_service_link
+from objstore_features.minio_config import brokers, identity, webhooks
 from objstore_site.local.complaint import Complaint
-from objstore_site.server import brokers, identity, webhooks
 
 _MAX_FILE_BYTES = 1 << 20
 _SETTINGS = {

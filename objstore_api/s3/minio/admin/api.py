@@ -50,8 +50,8 @@ async def serve(call: Call, store: Store) -> Reply:
     if route.handler is usage.server_info and await Readiness(store, "").storage_problem():
         raise ServiceUnavailable("The store cannot take writes. Run `objstore cluster status`.")
     if result is None:
-        return Reply(route.empty_status, [], b"")
-    content = orjson.dumps(result, option=orjson.OPT_UTC_Z)
+        return Reply(route.empty_status, list(route.headers), b"")
+    content = result if isinstance(result, bytes) else orjson.dumps(result, option=orjson.OPT_UTC_Z)
     if route.encrypted in ("reply", "both"):
         sealed = await minio_payload.encrypt_async(content, caller.secret)
         return Reply(200, [(b"content-type", b"application/octet-stream")], sealed)

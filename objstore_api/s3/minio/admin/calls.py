@@ -12,6 +12,7 @@ from objstore_core.base.errors import OperationNotImplemented
 ROUTES = users.ROUTES | policies.ROUTES | service_accounts.ROUTES | usage.ROUTES
 
 _PATH = re.compile(r"/minio/admin/v[34]/(.*)", re.S)
+_CONFIGURATION = re.compile(r"\w+-config-kv|idp-config/.*|service")
 # The first pattern that is found in the path applies.
 _INSTEAD = {
     r"/kms/": "`objstore kms`",
@@ -29,7 +30,7 @@ _INSTEAD = {
     r"/temporary-account-info|/revoke-tokens": "`objstore session`",
     r"/accountinfo": "`objstore usage`",
     r"/trace|/log$": "`objstore access_log`",
-    r"config": "the OBJSTORE_ settings, and `objstore events` for notification targets",
+    r"config": "`mc admin config set`, or the OBJSTORE_ settings",
     r"/metrics|/bandwidth|/top/": "the Prometheus metrics",
 }
 
@@ -37,6 +38,10 @@ _INSTEAD = {
 def find(method: str, raw_path: bytes) -> Route | None:
     """The route of a request for the admin API, if it is served."""
     match = _PATH.fullmatch(raw_path.decode("latin-1"))
+    if match and _CONFIGURATION.fullmatch(match[1]):
+        from objstore_api.s3.minio.admin import configuration  # noqa: PLC0415
+
+        return configuration.find(method, match[1])
     routes = ROUTES
     if match and match[1].startswith("idp/ldap/"):  # loaded on first use
         routes = import_module("objstore_api.s3.minio.admin.ldap").ROUTES

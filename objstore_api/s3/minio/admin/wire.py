@@ -24,6 +24,7 @@ _MINIO_ERRORS = {
     ("NoSuchEntity", "group"): (404, "XMinioAdminNoSuchGroup"),
     ("NoSuchEntity", "policy"): (404, "XMinioAdminNoSuchPolicy"),
     ("NoSuchEntity", "service account"): (404, "XMinioInvalidIAMCredentials"),
+    ("NoSuchEntity", "configuration"): (400, "XMinioAdminNoSuchConfigTarget"),
     ("EntityAlreadyExists", "service account"): (400, "XMinioIAMServiceAccountNotAllowed"),
     ("DeleteConflict", "group"): (400, "XMinioAdminGroupNotEmpty"),
     ("InvalidArgument", "attachment"): (400, "XMinioAdminPolicyChangeAlreadyApplied"),
@@ -124,7 +125,7 @@ class Request:
 
 @dataclass(frozen=True)
 class Route:
-    """One call. Its handler runs in a thread, and returns the reply's JSON value or None."""
+    """One call. Its handler runs in a thread, and returns a JSON value, bytes or None."""
 
     handler: Callable[[Request], Any]
     parameters: tuple[str, ...] = ()
@@ -137,6 +138,10 @@ class Route:
     prepare: Callable[[Store, Request], Awaitable[Any]] | None = None
     # Takes a lock that must precede the tenant's.
     lock: Callable[[], None] | None = None
+    # It is about the cell that receives it, and is not forwarded to the directory.
+    is_local: bool = False
+    # Of a reply without a body.
+    headers: tuple[tuple[bytes, bytes], ...] = ()
 
 
 def is_enabled(status: str) -> bool:

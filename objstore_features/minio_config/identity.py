@@ -6,7 +6,7 @@ import re
 from collections.abc import Mapping
 from typing import Any
 
-from objstore_site.local.complaint import Complaint
+from objstore_core.base.complaint import Complaint
 
 _LDAP = re.compile(
     r"MINIO_IDENTITY_LDAP_(ENABLE|SERVER_(?:ADDR|INSECURE|STARTTLS)|TLS_SKIP_VERIFY"

@@ -7,7 +7,7 @@ from collections.abc import Mapping
 from typing import Any
 from urllib.parse import parse_qsl
 
-from objstore_site.local.complaint import Complaint
+from objstore_core.base.complaint import Complaint
 
 _ENABLE = re.compile(r"MINIO_NOTIFY_(KAFKA|AMQP|NATS|MQTT)_ENABLE(?:_(.+))?")
 _ON = ("on", "true", "yes", "1", "t", "enabled")

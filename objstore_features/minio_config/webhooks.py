@@ -6,7 +6,7 @@ import re
 from collections.abc import Mapping
 from dataclasses import dataclass, field
 
-from objstore_site.local.complaint import Complaint
+from objstore_core.base.complaint import Complaint
 
 # The rest of the name is that of the target, which is `_` without one.
 VARIABLE = re.compile(r"MINIO_NOTIFY_WEBHOOK_(ENABLE|ENDPOINT|AUTH_TOKEN)(?:_(.+))?")

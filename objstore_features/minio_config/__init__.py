@@ -1,0 +1,1 @@
+"""MinIO's configuration of event targets and identity sources, from variables or from `mc`."""
