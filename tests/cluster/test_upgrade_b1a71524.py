@@ -18,22 +18,24 @@ pytestmark = [pytest.mark.cluster, pytest.mark.timeout(900)]
 CHANGING = ("last_", "next_", "pending")
 
 
-@pytest.mark.parametrize("source", ["database", "drives"])
+@pytest.mark.parametrize("source", [pytest.param("database", marks=pytest.mark.extended), "drives"])
 def test_it_opens_and_its_unfinished_work_goes_on(source):
     with unpacked("b1a71524", SETTINGS) as store:
         store.enable_swift()
         if source == "drives":
             import_keys(store)
         open_and_check(store, source)
-        expected = json.loads((store.home / "expected.json").read_text())
+        check_additions(store, json.loads((store.home / "expected.json").read_text()))
 
-        for command, report in expected["reports"].items():
-            now = json.loads(store.manage(*command.split(), "--json"))
-            assert report
-            assert is_within(lasting(report), now), (command, now)
-        assert store.manage_json("bucket", "show", "leveled")["cell"] == "east"
-        check_app_key(client_for(store.access.endpoint, *expected["app"]))
-        check_swift(store)
+
+def check_additions(store, expected):
+    for command, report in expected["reports"].items():
+        now = json.loads(store.manage(*command.split(), "--json"))
+        assert report
+        assert is_within(lasting(report), now), (command, now)
+    assert store.manage_json("bucket", "show", "leveled")["cell"] == "east"
+    check_app_key(client_for(store.access.endpoint, *expected["app"]))
+    check_swift(store)
 
 
 def lasting(report):
