@@ -202,6 +202,8 @@ CELERY_WORKER_AUTOSCALER = "workers.runtime.scaling:PoolScaler"
 # After a reconnect, Celery would prefetch only for the present processes, so no pool could grow.
 CELERY_WORKER_ENABLE_PREFETCH_COUNT_REDUCTION = False
 CELERY_WORKER_PREFETCH_MULTIPLIER = 1
+# Celery kills a new pool process after 4 s by default, which a busy host can exceed every time.
+CELERY_WORKER_PROC_ALIVE_TIMEOUT = 60.0
 CELERY_WORKER_HIJACK_ROOT_LOGGER = False
 CELERY_WORKER_SEND_TASK_EVENTS = False
 CELERY_WORKER_CANCEL_LONG_RUNNING_TASKS_ON_CONNECTION_LOSS = False

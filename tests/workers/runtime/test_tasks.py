@@ -33,6 +33,7 @@ def test_every_family_has_a_task_and_a_queue_of_its_own():
         ("task_acks_late", True),
         ("task_reject_on_worker_lost", True),
         ("worker_prefetch_multiplier", 1),
+        ("worker_proc_alive_timeout", 60),
         ("task_serializer", "json"),
         ("task_ignore_result", True),
     ],
