@@ -93,6 +93,7 @@ nav:
       - how-to/maintenance.md
       - how-to/keys.md
       - how-to/backups.md
+      - how-to/copy-and-move.md
       - how-to/recovery.md
       - how-to/failover.md
       - upgrading.md

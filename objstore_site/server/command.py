@@ -247,7 +247,7 @@ def _require_certificate(arguments: argparse.Namespace, recorded: location.Locat
     """Plain HTTP must not follow from a volume of certificates that is missing."""
     if config().tls.cert_file:
         directory = arguments.certs_dir or _default_certificates()
-        change_environment({location.CERTIFICATES_VARIABLE: directory and str(directory)})
+        change_environment({location.CERTIFICATES_VARIABLE: str(directory or "")})
         return
     if recorded is None:  # releases up to 0.4.0 recorded only the address
         last = listeners.read(config(), "gateway")

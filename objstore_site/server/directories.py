@@ -91,7 +91,7 @@ def _find_home(
         raise Complaint(f"{homes[0].parent} and {homes[1].parent} belong to different stores.")
     if homes:  # two, if a failed disk has come back after its home was rebuilt on another
         return max(homes, key=lambda one: found.generation if (found := location.read(one)) else -1)
-    if not formatted:
+    if not any(os.path.exists(one / _DRIVE) for one in usable if one / _DRIVE not in failures):
         return directories[0] / _HOME
     former = _former_directory(directories, formatted)
     if former is None:

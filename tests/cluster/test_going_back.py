@@ -70,14 +70,20 @@ def test_an_old_copy_of_the_database_serves_and_collects_nothing_until_it_is_rec
         for file in shards:
             os.utime(file, (time.time() - 2 * 86_400,) * 2)
 
+        journals = {file.parent for file in files(store, "journal/*")}
+        for journal in journals:  # without it, the start cannot take the newer data in
+            journal.rename(journal.with_name("hidden"))
         store.start(wait=False)
         assert first_answer(store, key) == "OutdatedDatabase"
         wait_for(lambda: "objstore reconcile" in (store.home / "runner.log").read_text(), "advice")
         assert not store.is_ready()
         console = requests.get(f"http://127.0.0.1:{store._ports[1]}/ui/login/", timeout=120)
         assert (console.status_code, "objstore reconcile" in console.text) == (503, True)
-        assert "requests are refused" in store.command("status").stdout
+        status = store.command("status").stdout
+        assert ("requests are refused" in status, "--accept-gaps" in status) == (True, True)
         store.stop()
+        for journal in journals:
+            shutil.copytree(journal.with_name("hidden"), journal, dirs_exist_ok=True)
 
         store.configure("OBJSTORE_DATABASE_SERVE_OUTDATED", "true")
         store.start()
@@ -91,7 +97,7 @@ def test_an_old_copy_of_the_database_serves_and_collects_nothing_until_it_is_rec
         store.stop()
 
         store.configure("OBJSTORE_DATABASE_SERVE_OUTDATED", "false")
-        merged = store.manage_json("reconcile")["rolled_forward"]
+        merged = store.manage_json("reconcile", "--dry-run")["rolled_forward"]
 
         assert (merged["versions_added"], merged["versions_removed"]) == (2, 1)
         store.start()

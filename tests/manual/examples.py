@@ -47,6 +47,7 @@ OWN_TEST = {
     "getting-started.md": "tests/manual/test_shared_store.py",
     "how-to/backups.md": "tests/manual/test_own_store.py",
     "how-to/cluster.md": "tests/manual/test_several_stores.py",
+    "how-to/copy-and-move.md": "tests/manual/test_own_store.py",
     "how-to/database.md": "tests/manual/test_own_store.py",
     "how-to/drives.md": "tests/manual/test_own_store.py",
     "how-to/failover.md": "tests/manual/test_several_stores.py",

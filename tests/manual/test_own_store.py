@@ -9,7 +9,14 @@ from tests.support.repository import REPOSITORY
 pytestmark = [pytest.mark.cluster, pytest.mark.extended]
 
 
-@pytest.mark.parametrize("page", ["how-to/backups.md", "how-to/recovery.md"])
+@pytest.mark.parametrize(
+    "page",
+    [
+        "how-to/backups.md",
+        "how-to/recovery.md",
+        pytest.param("how-to/copy-and-move.md", marks=pytest.mark.extended),
+    ],
+)
 def test_the_object_is_back_after_the_database_is_restored(page):
     prepare, restore, check = examples(page)
     with open_terminal() as terminal:

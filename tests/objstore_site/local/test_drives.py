@@ -7,11 +7,14 @@ import pytest
 from django.core.management.base import CommandError
 
 from buckets import control
+from objstore_core.base import notices
 from objstore_core.base.config import config, override
 from objstore_core.base.errors import ConfigurationError
+from objstore_core.jobs.models import JobFamily
 from objstore_core.tenants.models import Audit, Tenant
 from objstore_site.local.drives import remembered_drives
 from objstore_site.local.home import Home
+from objstore_site.startup.copies import NEW_COPY_FILE
 from storage_nodes.cluster import default_policy
 from storage_nodes.models import DefaultPolicy, Drive
 from storage_nodes.policy import policy
@@ -138,3 +141,41 @@ def test_version_1_of_the_drives_file_is_read_and_a_newer_one_refused(home):
     (home / "drives.json").write_text('{"version": 2}')
     with pytest.raises(ConfigurationError, match="version 2"):
         remembered_drives(home)
+
+
+def test_a_store_moves_although_a_drive_is_missing(tmp_path):
+    prepare("old/a", "old/b", "old/c")
+    shutil.move("old", "new")
+    shutil.rmtree("new/b")
+
+    prepare("new/a", "new/b", "new/c")
+
+    assert sorted(one.path for one in Drive.objects.all()) == [f"{tmp_path}/new/{n}" for n in "abc"]
+    assert not (tmp_path / "new" / "b").exists()
+
+
+def test_a_replaced_drive_stays_known_and_a_working_one_is_not_replaced(home):
+    prepare("a", "b")
+    (home / "nodes" / "node-1").mkdir(parents=True)
+    with pytest.raises(CommandError, match="still holds"):
+        run("drive", "replace", "b")
+    shutil.rmtree("b")
+
+    run("drive", "replace", "b")
+    prepare("a", "b")
+
+    assert [one.state for one in Drive.objects.order_by("pk")] == ["active", "gone", "active"]
+
+
+def test_a_new_copy_leaves_the_originals_backups_alone_until_it_is_told(home):
+    prepare("a")
+    (home / "run" / NEW_COPY_FILE).write_text("/srv/original")
+
+    with override(backup={"destination": "/mnt/backups"}):
+        prepare("a")
+
+    paused = sorted(JobFamily.objects.filter(paused=True).values_list("name", flat=True))
+    assert (paused, list(notices.read(home))) == (["backup", "backup_wal"], [notices.COPY])
+    for name in paused:
+        run("jobs", "resume", "--family", name)
+    assert notices.read(home) == {}

@@ -1,0 +1,26 @@
+"""After everyday accidents, the same command brings the store back. `make chaos` has more seeds."""
+
+import os
+import subprocess
+
+import pytest
+
+from tests.support.accident_host import in_mount_namespace
+
+pytestmark = [pytest.mark.cluster, pytest.mark.timeout(900)]
+
+
+@pytest.mark.parametrize(
+    "arguments",
+    [
+        "9",
+        pytest.param("1 4 copied_drives_first replaced:2", marks=pytest.mark.extended),
+        pytest.param("1 4 failing:0 hanging:3", marks=pytest.mark.extended),
+    ],
+)
+def test_the_start_command_is_enough(arguments):
+    may_mount = subprocess.run(["unshare", "--mount", "true"], check=False).returncode == 0
+    if not (may_mount and os.path.exists("/dev/loop-control")):
+        pytest.skip("needs the right to mount file systems")
+
+    assert "disks:" in in_mount_namespace("tests.support.accident_campaign", *arguments.split())

@@ -1,0 +1,82 @@
+"""A copy never uses the original's drives or servers, and a moved store finds its own."""
+
+import os
+import shutil
+
+import pytest
+
+from objstore_core.base.errors import ConfigurationError
+from objstore_site.local.drives import remembered_drives
+from objstore_site.management.commands.rebuild import home_drives
+from objstore_site.startup import copies, location
+from tests.support.repository import REPOSITORY
+from tests.support.stopped_store import config_of, stopped_store
+
+HOME = "disk0/objstore-home"
+
+
+def drives_in(root):
+    return [root / f"disk{number}" / "objstore-drive" for number in range(3)]
+
+
+@pytest.fixture(params=["recorded", "of 0.4.0"])
+def live(request, tmp_path):
+    stopped_store(tmp_path / "live")
+    for file in list(tmp_path.rglob(location.FILE)) if request.param == "of 0.4.0" else ():
+        file.unlink()
+    return tmp_path / "live"
+
+
+@pytest.mark.parametrize(("how", "word"), [(shutil.copytree, "copied"), (shutil.move, "moved")])
+def test_the_drives_follow_the_home_even_if_one_is_missing(live, tmp_path, how, word):
+    new = tmp_path / "a" / "new"
+    how(live, new)
+    shutil.rmtree(new / "disk2")
+
+    assert home_drives(new / HOME) == drives_in(new)[:2]
+    for _ in range(2):  # the first start fails later on
+        assert word in copies.settle(new / HOME)
+        assert remembered_drives(new / HOME) == drives_in(new)
+
+
+def test_a_copy_of_the_home_gets_the_drives_only_once_the_original_is_gone(live, tmp_path):
+    copy = shutil.copytree(live / HOME, tmp_path / "copy")
+
+    with pytest.raises(ConfigurationError, match="belongs to the store in"):
+        home_drives(copy)
+    with pytest.raises(ConfigurationError, match="belongs to the store in"):
+        copies.own_drives(copy, drives_in(live))
+    (live / HOME).rename(tmp_path / "old")
+    assert home_drives(copy) == drives_in(live)
+
+
+def test_a_link_to_the_home_is_no_copy(live, tmp_path):
+    (tmp_path / "link").symlink_to(live / HOME)
+
+    assert copies.find(tmp_path / "link") is None
+
+
+def test_a_copy_made_of_hard_links_is_refused(live, tmp_path):
+    copy = shutil.copytree(live, tmp_path / "copy", copy_function=os.link)
+
+    with pytest.raises(ConfigurationError, match="through links"):
+        copies.refuse_shared_servers(config_of(copy / HOME))
+
+
+def test_a_copy_needs_a_database_server_of_its_own(tmp_path):
+    stopped_store(tmp_path / "live", database_server=location.server_id("postgresql://a:b@db/one"))
+    home = shutil.copytree(tmp_path / "live", tmp_path / "copy") / HOME
+
+    copies.refuse_shared_servers(config_of(home, DATABASE_URL="postgresql://a:b@db/two"))
+    with pytest.raises(ConfigurationError, match="of its own"):
+        copies.refuse_shared_servers(config_of(home, DATABASE_URL="postgresql://a:new@db/one"))
+
+
+def test_the_golden_record_is_read_and_written_unchanged(tmp_path):
+    golden = REPOSITORY / "tests" / "golden" / "location-1"
+    shutil.copy(golden, tmp_path / location.FILE)
+    (tmp_path / "drive").mkdir()
+
+    location.write(tmp_path, [tmp_path / "drive"], location.read(tmp_path))
+
+    assert (tmp_path / "drive" / location.FILE).read_bytes() == golden.read_bytes()

@@ -1,0 +1,121 @@
+"""What a start makes of a home, a database or a certificate that is not there."""
+
+import shutil
+import time
+from argparse import Namespace
+from pathlib import Path
+
+import pytest
+
+from objstore_core.base import notices
+from objstore_core.base.config import override
+from objstore_site.local.complaint import Complaint
+from objstore_site.local.home import Home
+from objstore_site.server import command, directories
+from objstore_site.startup import database_files, location, missing_home, repairs
+from storage_nodes.node import mounts, probe
+from tests.support.stopped_store import config_of, stopped_store
+
+
+@pytest.fixture
+def mounted(monkeypatch):
+    points = []
+    monkeypatch.setattr(mounts, "table", lambda: [mounts.Mount(one, Path("/")) for one in points])
+    return points
+
+
+@pytest.mark.parametrize("part", ["disk0", "disk0/objstore-home/postgresql"])
+def test_a_new_disk_is_used_and_an_unmounted_one_is_waited_for(tmp_path, mounted, part):
+    mounted.append(tmp_path / part)
+    home, drives = stopped_store(tmp_path)
+    (drives[1] / missing_home.KEYS_FILE).touch()
+    shutil.rmtree(tmp_path / part)
+
+    assert directories.layout([one.parent for one in reversed(drives)], None)[0] == home
+    missing_home.check(config_of(home), drives)
+    mounted.clear()
+    with pytest.raises(Complaint, match=f"not mounted at {tmp_path / part}"):
+        missing_home.check(config_of(home), drives)
+
+
+def test_no_new_store_is_made_below_an_unmounted_entry_of_fstab(tmp_path, mounted, monkeypatch):
+    (tmp_path / "fstab").write_text(f"# disks\nLABEL=a {tmp_path}/my\\040disk xfs nofail 0 2\n")
+    monkeypatch.setattr(missing_home, "FSTAB", tmp_path / "fstab")
+
+    with pytest.raises(Complaint, match="not mounted"):
+        missing_home.check(config_of(tmp_path / "my disk" / "data"), [])
+    mounted.append(tmp_path / "my disk")
+    missing_home.check(config_of(tmp_path / "my disk" / "data"), [])
+
+
+def test_a_lost_home_without_keys_on_the_drives_names_the_import(tmp_path):
+    home, drives = stopped_store(tmp_path, tmp_path / "home")
+    shutil.rmtree(home)
+
+    with pytest.raises(Complaint, match="objstore keys import"):
+        missing_home.check(config_of(home), drives)
+    with pytest.raises(Complaint, match="--home"):
+        directories.layout([one.parent for one in drives], None)
+
+
+def test_the_home_leaves_a_disk_that_fails_but_not_one_that_is_slow(tmp_path, monkeypatch):
+    disks = [one.parent for one in stopped_store(tmp_path)[1]]
+
+    monkeypatch.setattr(probe, "failures", lambda paths: {disks[0]: "Input/output error"})
+    assert directories.layout(disks, None)[0] == disks[1] / "objstore-home"
+    monkeypatch.setattr(probe, "failures", lambda paths: {disks[0]: probe.HANGS})
+    with pytest.raises(Complaint, match="does not respond"):
+        directories.layout(disks, None)
+
+
+@pytest.mark.parametrize(("former", "given"), [("/certs", "/certs"), ("/root/.minio/certs", None)])
+def test_a_store_that_has_served_tls_needs_its_certificate(tmp_path, former, given):
+    home, _ = stopped_store(tmp_path, certificates=former)
+
+    with override(config_of(home)):
+        command._require_certificate(Namespace(certs_dir=given, no_tls=True), location.read(home))
+        with pytest.raises(Complaint, match="--no-tls"):
+            command._require_certificate(
+                Namespace(certs_dir=given, no_tls=False), location.read(home)
+            )
+    assert former in notices.read(home)[notices.START].problem
+
+
+def test_a_copy_of_a_running_database_is_told_from_a_killed_one(tmp_path):
+    home = Home(stopped_store(tmp_path)[0])
+    pid_file = home.database / "postmaster.pid"
+    if not database_files._created(home.path):
+        pytest.skip("the file system records no time of birth")
+
+    pid_file.write_text(f"7\n/data\n{time.time():.0f}\n")
+    assert not database_files.note_if_copied(home)
+    pid_file.write_text(f"7\n/data\n{time.time() - 3600:.0f}\n")
+    assert database_files.note_if_copied(home)
+    pid_file.unlink()
+    assert database_files.note_if_copied(home)
+
+
+@pytest.mark.parametrize(
+    ("message", "is_damage"),
+    [
+        ("PANIC: could not locate a valid checkpoint record at 0/1A", True),
+        ('could not open file "base/5/1259": No such file or directory', True),
+        ('could not find the database system ... "global/pg_control": Permission denied', False),
+        ('could not write to file "pg_wal/xlogtemp.7": No space left on device', False),
+        ("could not map anonymous shared memory: Cannot allocate memory", False),
+    ],
+)
+def test_only_damage_is_a_reason_to_replace_the_database(message, is_damage):
+    assert database_files.shows_damage(message) == is_damage
+
+
+def test_empty_directories_and_modes_are_restored(tmp_path):
+    home, drives = stopped_store(tmp_path)
+    private = (home / "keys" / "master.key", drives[1] / "journal")
+    for path in private:
+        path.chmod(0o777)
+
+    repairs.repair(Home(home), drives)
+
+    assert (home / "postgresql" / "pg_logical" / "snapshots").is_dir()
+    assert [path.stat().st_mode & 0o007 for path in private] == [0, 0]

@@ -1,0 +1,146 @@
+"""The drives are older than the database, as in a file copy of a running store."""
+
+import shutil
+
+import psycopg
+import pytest
+
+from objstore_core.base.config import override
+from objstore_site.recovery import comparison
+from storage_nodes.formats.pack_format import parse_record, record_length
+from storage_nodes.formats.shard_file import HEADER_SIZE
+from storage_nodes.journal.rebuild import directories
+from storage_nodes.journal.rebuild.report import Report
+from storage_nodes.journal.rebuild.shards import Reconciler
+from tests.support.drives import SealedPack, ask, forget, located
+from tests.support.journals import copy_changes
+from tests.support.rebuilding import spill, take_snapshot
+from tests.support.sparse import coded_packs, leave, state
+from tests.support.work import perform
+from workers.handlers.segments.compact import compact
+from workers.handlers.segments.encode import encode
+
+
+def copy_drives(source):
+    copy_changes()
+    return spill(source.storage, source.below)
+
+
+def reconcile(source, paths):
+    """The unreadable segments."""
+    opened, _ = directories.open_all(list(paths.values()))
+    directories.survey(opened)
+    with psycopg.connect(source.url) as connection:
+        return Reconciler(connection, opened, Report()).after_restore()
+
+
+def are_older(source, paths):
+    with psycopg.connect(source.url) as connection:
+        return comparison.database_has_more(connection, directories.open_all([*paths.values()])[0])
+
+
+def cut(paths, pack, offset, drives):
+    for drive in drives:
+        [file] = paths[drive].glob(f"shards/*/*/{pack.id.hex}.*")
+        content = file.read_bytes()
+        file.write_bytes(content[: HEADER_SIZE + offset].ljust(len(content), b"\0"))
+
+
+@pytest.mark.parametrize("is_trashed", [False, True])
+def test_an_encoded_segment_goes_back_to_its_copies(source, is_trashed):
+    pack = SealedPack(source.storage, [5000, 70_000])
+    paths = copy_drives(source)
+    assert not are_older(source, paths)
+    for file in list(source.below.glob("*/shards/*/*/*")) if is_trashed else ():
+        (file.parents[3] / "trash").mkdir()
+        (file.parents[3] / "trash" / ".DS_Store").touch()
+        shutil.move(file, file.parents[3] / "trash" / f"{1:013d}-{file.name}")
+    perform(encode, pack.id)
+    assert are_older(source, paths)
+
+    assert reconcile(source, paths) == []
+
+    assert ask("SELECT layout, epoch, drives FROM segment") == [("replicated", 1, [1, 2, 3])]
+    assert ask("SELECT FROM retired_layout WHERE epoch = 1") == []
+    assert not are_older(source, paths)
+    [file] = paths[1].glob("shards/*/*/*")
+    for version, payload in pack.payloads.items():
+        _, offset, size = located(version)
+        record = file.read_bytes()[HEADER_SIZE + offset :][: record_length(size)]
+        assert parse_record(record, pack.id, offset) == payload
+
+
+def test_compacted_records_go_back_to_where_they_were(source):
+    packs = coded_packs(source.storage, 2)
+    before = {version: located(version) for pack in packs for version in leave(pack, 2)}
+    paths = copy_drives(source)
+    with override(jobs={"compact_after_s": 0.0}):
+        perform(compact)
+    assert {state(place[0]) for place in before.values()} == {"dead"}
+
+    reconcile(source, paths)
+
+    assert {version: located(version) for version in before} == before
+    assert {state(place[0]) for place in before.values()} == {"stored"}
+
+
+def test_a_re_encoded_version_gets_the_extents_of_the_snapshot(source):
+    old = SealedPack(source.storage, [5000])
+    [version] = old.payloads
+    before = located(version)
+    take_snapshot()
+    source.forget(source.journal("snap")[0])
+    paths = copy_drives(source)
+    new = SealedPack(source.storage, [5000], seed=2)
+    forget(version)
+    ask("UPDATE extent SET version_id = %s RETURNING id", version)
+    ask("DELETE FROM segment WHERE id = %s RETURNING id", old.id)
+
+    assert reconcile(source, paths) == [new.id]
+
+    assert (located(version), state(old.id)) == (before, "sealed")
+
+
+def test_only_the_records_that_every_copy_lacks_are_lost(source):
+    pack = SealedPack(source.storage, [5000, 6000, 7000])
+    first, second, third = pack.payloads
+    paths = copy_drives(source)
+    cut(paths, pack, located(second)[1], [1, 2])
+    cut(paths, pack, located(third)[1] + 100, [3])
+
+    [lost] = reconcile(source, paths)
+
+    assert [located(one)[0] for one in (first, second, third)] == [pack.id, pack.id, lost]
+    assert ask("SELECT subject FROM job WHERE family = 'repair'") == [(str(pack.id),)]
+    assert not are_older(source, paths)
+
+
+def test_a_record_is_not_given_up_while_a_drive_with_a_copy_is_away(source):
+    pack = SealedPack(source.storage, [5000, 6000])
+    last = list(pack.payloads)[-1]
+    paths = copy_drives(source)
+    cut(paths, pack, located(last)[1], [1, 2])
+    del paths[3]
+
+    assert (reconcile(source, paths), located(last)[0]) == ([], pack.id)
+
+
+def test_drives_that_lack_the_last_journal_file_are_older(source):
+    paths = copy_drives(source)
+    source.bucket("")
+    copy_changes()
+
+    assert are_older(source, paths)
+    assert not are_older(source, {n: paths[n] for n in paths if n not in source.holders()})
+
+
+def test_a_journal_file_that_a_kill_left_unrecorded_is_not_newer_data(source):
+    [before] = ask("SELECT number, xid::text, id FROM journal_state")
+    source.bucket("")
+    opened, _ = directories.open_all([*copy_drives(source).values()])
+    ask("UPDATE journal_state SET number = %s, xid = %s::xid8, id = %s RETURNING id", *before)
+
+    with psycopg.connect(source.url) as connection:
+        assert not comparison.drives_have_more(connection, opened)
+        connection.execute("DELETE FROM change")
+        assert comparison.drives_have_more(connection, opened)

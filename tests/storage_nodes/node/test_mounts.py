@@ -1,0 +1,55 @@
+"""Telling unmounted, new, failing and hanging disks apart."""
+
+import os
+from pathlib import Path
+
+import pytest
+
+from storage_nodes.node import mounts, probe
+from storage_nodes.node.identity import IDENTITY
+from storage_nodes.node.mounts import Mount, Position
+
+
+@pytest.mark.parametrize(
+    ("before", "now", "is_unmounted", "is_new"),
+    [
+        ("/", "/", False, True),
+        ("/", None, True, False),
+        (None, None, False, False),
+        (None, "/", False, True),
+        # In a container: the host's disk is not mounted, or the volume is a new one.
+        ("/", "/mnt/disk", True, False),
+        ("/data", "/mnt/disk/data", True, False),
+        ("/volumes/a/_data", "/volumes/b/_data", False, True),
+    ],
+)
+def test_an_empty_path_is_judged_by_its_mount(
+    tmp_path, monkeypatch, before, now, is_unmounted, is_new
+):
+    def mount(root):
+        monkeypatch.setattr(mounts, "table", lambda: [Mount(tmp_path, Path(root))] if root else [])
+
+    (tmp_path / "lost+found").mkdir()
+    mount(before)
+    recorded = Position.of(tmp_path / "drive")
+    mount(now)
+
+    assert recorded.is_unmounted() == is_unmounted
+    assert mounts.is_on_empty_disk(tmp_path / "drive", recorded) == is_new
+    (tmp_path / "photos").mkdir()
+    assert not mounts.is_on_empty_disk(tmp_path / "drive", recorded)
+
+
+def test_paths_that_fail_or_hang_are_named(tmp_path, monkeypatch):
+    monkeypatch.setenv("STORE_HANGING_PATHS", "{}")
+    hanging, file = tmp_path / "hanging", tmp_path / "file"
+    file.touch()
+    hanging.mkdir()
+    os.mkfifo(hanging / IDENTITY)
+    with monkeypatch.context() as patch:
+        patch.setattr(probe, "TIMEOUT_S", 0.1)
+        assert probe.failures([hanging]) == {hanging: probe.HANGS}
+
+    found = probe.failures([tmp_path, tmp_path / "absent", file, hanging / "inner"])
+
+    assert found == {file: "Not a directory", hanging / "inner": probe.HANGS}
