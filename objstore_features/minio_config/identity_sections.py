@@ -48,7 +48,8 @@ def write(actor: Actor, section: Section, given: Values) -> None:
         changes = {name: value for name, value in after.items() if value != before[name]}
         sources.update(actor.name, source.name, enabled=enabled, **changes)
     elif enabled or any(value for key, value in given.items() if key != "enable"):
-        settings = _settings(section, given) | {"tenant": actor.tenant.name, "enabled": enabled}
+        settings = _settings(section, given)
+        settings.update(tenant=actor.tenant.name, enabled=enabled)
         if section.kind == "openid":
             settings["allowed_policies"] = ["*"]  # as at MinIO, a claim may name any policy
         sources.create(actor.name, _source_name(section), **settings)

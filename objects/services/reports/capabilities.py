@@ -12,6 +12,8 @@ from objects.access.requester import Requester
 from objects.metadata.found import Found
 from objects.services.reports.simulation import operation_of
 from objects.store import Store
+from objstore_core.tenants.policy.patterns import VARIABLE
+from objstore_core.tenants.principal import Caller
 
 
 @dataclass(frozen=True)
@@ -53,10 +55,15 @@ class Capabilities:
                 written = statement.decision.statement or {}
                 named = written.get("Resource") or written.get("NotResource", [])
                 for resource in [named] if isinstance(named, str) else named:
-                    key = resource.partition("/")[2].replace("${aws:username}", caller.user_name)
+                    key = _expanded(resource, caller).partition("/")[2]
                     yield key if key.startswith(folder) else folder + key.rpartition("*")[2]
 
 
 async def capabilities(store: Store, who: Requester, bucket: str | None) -> Capabilities:
     """Look up the caller and the bucket once, for any number of questions."""
     return Capabilities(await authorization.find(store, who, bucket), who)
+
+
+def _expanded(resource: str, caller: Caller) -> str:
+    keys = caller.condition_keys
+    return VARIABLE.sub(lambda found: (keys.get(found[1].lower()) or [found[0]])[0], resource)
