@@ -21,6 +21,7 @@ from objstore_site.local import database_path, privileges
 from objstore_site.local.home import Home
 from objstore_site.local.postgres_lock import DataDirectoryLock, in_use_message
 from objstore_site.recovery import last_changes, procedure
+from objstore_site.startup import copies
 from storage_nodes.journal.rebuild.directories import Directory, open_all
 from storage_nodes.node import keyfile
 
@@ -58,6 +59,7 @@ def open_drives(
 
     Also returns the paths that are not usable drives, with the reason.
     """
+    copies.refuse_original_drives(config().home, paths)
     directories, refused = open_all(paths)
     for url in nodes:
         directories += served_drives(url)

@@ -78,6 +78,12 @@ def own_drives(home: Path, paths: Sequence[Path], *, are_recorded: bool = False)
     return list(paths)
 
 
+def refuse_original_drives(home: Path, paths: Sequence[Path]) -> None:
+    """For a command that was given drive paths. A new home may still recover any drives."""
+    if find(home) is not None:
+        own_drives(home, paths)
+
+
 def refuse_shared_servers(config: Config) -> None:
     """Raises `ConfigurationError` if this is a copy that would use the original's servers."""
     home, found = config.home, find(config.home)

@@ -8,6 +8,7 @@ from typing import Any
 
 from django.db import DatabaseError, ProgrammingError, connection, transaction
 
+from buckets import conflicts
 from objects.services.reports import availability
 from objstore_core.base import notices
 from objstore_core.base.config import Config
@@ -27,6 +28,7 @@ from storage_nodes.stores.http import HttpNode
 _TIMEOUT_S = 8
 _OPTIONAL_ROLES = ("swift", "sftp", "cell")
 _START = "Start it with `objstore run`, or name another with --home or OBJSTORE_HOME."
+_MORE_DRIVES = "Writes need more drives. Bring one back, or run `objstore drive add PATH`."
 _DOCTOR = "Run `objstore doctor`."
 
 
@@ -88,7 +90,8 @@ def _add_endpoints(report: Report, config: Config) -> None:
     # S3 works without Redis, which has its own check.
     if status != 200 and reason.strip() != "Redis is unreachable":
         text = f"The S3 gateway is not ready: {'; '.join(reason.strip().splitlines())}."
-        report.problems.append(Problem(State.UNAVAILABLE, text, _DOCTOR))
+        fix = _MORE_DRIVES if " active, " in reason else _DOCTOR
+        report.problems.append(Problem(State.UNAVAILABLE, text, fix))
 
 
 def _add_cluster(report: Report, config: Config) -> Problem | None:
@@ -117,6 +120,8 @@ def _add_service(report: Report, config: Config, cluster: dict[str, Any]) -> Non
     for one in (*service.members.problems(), *service.problems()):
         level = State.DEGRADED if one.is_critical else State.WARNING
         report.problems.append(Problem(level, one.text, one.fix))
+    for closed in conflicts.current():
+        report.problems.append(Problem(State.DEGRADED, closed.problem, closed.fix))
     for disk in database_disks.problems():
         level = State.DEGRADED if disk.is_critical else State.WARNING
         report.problems.append(Problem(level, disk.text, disk.fix))

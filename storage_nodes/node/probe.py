@@ -1,6 +1,6 @@
 """Finds the directories that fail or hang, so that a start can leave them out.
 
-Each is tried in a child process, because a thread that hangs in a disk keeps its process from
+They are tried in a child process, because a thread that hangs in a disk keeps its process from
 exiting. Hanging paths are passed on in the environment, so that a start waits for each only once.
 """
 
@@ -22,6 +22,7 @@ from storage_nodes.node.identity import IDENTITY
 HANGS = "It does not respond"
 # Long enough for a hard disk to spin up.
 TIMEOUT_S = 15.0
+_TOGETHER_S = 1.0
 _REMEMBER_S = 120.0
 _VARIABLE = "STORE_HANGING_PATHS"
 
@@ -32,10 +33,7 @@ def failures(paths: Iterable[Path]) -> dict[Path, str]:
     hanging = {path: until for path, until in remembered.items() if until > monotonic()}
     paths = list(dict.fromkeys(paths))
     found = {path: HANGS for path in paths if any(map(path.is_relative_to, hanging))}
-    running = {path: _start(path) for path in paths if path not in found}
-    deadline = monotonic() + TIMEOUT_S
-    for path, (pid, pipe) in running.items():
-        number = _result(pid, pipe, deadline)
+    for path, number in _error_numbers([one for one in paths if one not in found]).items():
         if number is None:
             found[path], hanging[str(path)] = HANGS, monotonic() + _REMEMBER_S
             change_environment({_VARIABLE: json.dumps(hanging)})
@@ -51,7 +49,17 @@ def responsive(paths: Iterable[Path]) -> list[Path]:
     return [path for path in paths if path not in failed]
 
 
-def _start(path: Path) -> tuple[int, int]:
+def _error_numbers(paths: list[Path]) -> dict[Path, int | None]:
+    """None for a path that hangs. One process tries them all, unless one of them is slow."""
+    if len(paths) > 1 and (numbers := _result(*_start(paths), monotonic() + _TOGETHER_S)):
+        return dict(zip(paths, numbers, strict=False))
+    running = {path: _start([path]) for path in paths}
+    deadline = monotonic() + TIMEOUT_S
+    answers = {path: _result(*child, deadline) for path, child in running.items()}
+    return {path: None if one is None else max(one, default=0) for path, one in answers.items()}
+
+
+def _start(paths: list[Path]) -> tuple[int, int]:
     reading, writing = os.pipe()
     if pid := os.fork():
         os.close(writing)
@@ -61,7 +69,7 @@ def _start(path: Path) -> tuple[int, int]:
         for descriptor in set(map(int, os.listdir("/proc/self/fd"))) - {writing}:
             with suppress(OSError):
                 os.close(descriptor)
-        os.write(writing, bytes([_error_number(path)]))
+        os.write(writing, bytes(map(_error_number, paths)))
     finally:
         os._exit(0)
 
@@ -78,16 +86,16 @@ def _error_number(path: Path) -> int:
     return 0
 
 
-def _result(pid: int, pipe: int, deadline: float) -> int | None:
+def _result(pid: int, pipe: int, deadline: float) -> bytes | None:
     try:
         poller = select.poll()
         poller.register(pipe, select.POLLIN)
         if not poller.poll(max(0.0, deadline - monotonic()) * 1000):
             os.kill(pid, signal.SIGKILL)
             return None
-        answer = os.read(pipe, 1)
+        answer = os.read(pipe, select.PIPE_BUF)
         with suppress(ChildProcessError):
             os.waitpid(pid, 0)
-        return answer[0] if answer else 0
+        return answer
     finally:
         os.close(pipe)

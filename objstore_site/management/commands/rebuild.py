@@ -75,6 +75,7 @@ class Command(StoreCommand):
     def handle(self, *args: Any, **options: Any) -> None:
         try:
             paths = options["drive"] or home_drives(config().home)
+            copies.refuse_original_drives(config().home, paths)
             if options["serve"]:
                 serve(paths, config().nodes, self.stderr.write)
                 return

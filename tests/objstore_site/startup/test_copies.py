@@ -45,7 +45,7 @@ def test_a_copy_of_the_home_gets_the_drives_only_once_the_original_is_gone(live,
     with pytest.raises(ConfigurationError, match="belongs to the store in"):
         home_drives(copy)
     with pytest.raises(ConfigurationError, match="belongs to the store in"):
-        copies.own_drives(copy, drives_in(live))
+        copies.refuse_original_drives(copy, drives_in(live))
     (live / HOME).rename(tmp_path / "old")
     assert home_drives(copy) == drives_in(live)
 
