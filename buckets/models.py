@@ -28,6 +28,7 @@ DOCUMENT_KINDS = (
     "analytics",
     "audit",
     "cell_role",
+    "conflict",
     "container_acl",
     "container_metadata",
     "cors",

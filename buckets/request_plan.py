@@ -14,6 +14,7 @@ from buckets.configuration.lifecycle import LifecycleConfiguration
 from buckets.configuration.mfa_delete import MfaDelete
 from buckets.configuration.replication import ReplicationConfiguration
 from buckets.storage_classes import STANDARD
+from objstore_core.base.version import CONFLICT
 
 if TYPE_CHECKING:
     from buckets.values import BucketView
@@ -36,6 +37,8 @@ class RequestPlan:
     # The buckets whose trails record these: itself, and the one whose segment container it is.
     audits_reads: tuple[UUID, ...] = ()
     audits_denials: tuple[UUID, ...] = ()
+    # A merge has closed the bucket; see `buckets.conflicts`.
+    has_conflict: bool = False
 
     @classmethod
     def of(cls, bucket: BucketView) -> RequestPlan:
@@ -53,11 +56,13 @@ class RequestPlan:
         return cls(
             audits_reads=tuple(one.id for one, audit in audits if audit.reads),
             audits_denials=tuple(one.id for one, audit in audits if audit.denials),
+            has_conflict=CONFLICT in documents,
             is_warehouse=is_warehouse,
             has_mfa_delete=MfaDelete.KIND in documents,
             restricts_root=MfaDelete.KIND in documents
             or is_warehouse
             or bucket.suspended
+            or CONFLICT in documents
             or BucketPolicy.KIND in documents,
             encrypts_by_default=BucketEncryption.KIND in documents,
             has_lifecycle=LifecycleConfiguration.KIND in documents,

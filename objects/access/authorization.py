@@ -13,7 +13,13 @@ from time import monotonic
 
 from buckets.configuration.acl import Acl
 from objects.access import auditing, grantee_emails
-from objects.access.evaluator import NEEDS_MFA, allows_everything, always_allows, evaluate
+from objects.access.evaluator import (
+    IN_CONFLICT,
+    NEEDS_MFA,
+    allows_everything,
+    always_allows,
+    evaluate,
+)
 from objects.access.operations import OPERATIONS, Operation
 from objects.access.parameters import NO_PARAMETERS, Parameters
 from objects.access.request import AccessRequest
@@ -27,6 +33,7 @@ from objstore_core.base import clock
 from objstore_core.base.errors import (
     AccessDenied,
     AccountProblem,
+    BucketInConflict,
     ExpiredToken,
     InvalidAccessKeyId,
     NoSuchBucket,
@@ -281,6 +288,8 @@ def enforce(found: Found, request: AccessRequest) -> None:
     decision = evaluate(request)
     if decision.allowed:
         return
+    if decision is IN_CONFLICT:
+        raise BucketInConflict()
     question, version = found.question, found.version
     is_absent = question.key is not None and (version is None or version.is_marker)
     # For an outsider it is the object's ACL that decides, and a missing object has none.

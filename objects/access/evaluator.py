@@ -23,6 +23,7 @@ ROOT = Decision(True, "The caller is the root user of the owning tenant.", "owne
 BY_SYSTEM = Decision(True, "The system is not restricted.", "owner")
 SUSPENDED = Decision(False, "The credential, its user or its tenant is disabled.", "credential")
 CLOSED = Decision(False, "The bucket's tenant is suspended.", "credential")
+IN_CONFLICT = Decision(False, "The bucket is closed until a conflict is reviewed.", "credential")
 OUT_OF_SCOPE = Decision(False, "The token's scope does not include it.", "token_scope")
 OUT_OF_SESSION = Decision(False, "The session policy does not allow it.", "session_policy")
 OUT_OF_KEY = Decision(False, "The service account's policy does not allow it.", "session_policy")
@@ -65,6 +66,8 @@ def evaluate(request: AccessRequest) -> Decision:
     caller, bucket = request.caller, request.bucket
     if caller is SYSTEM:
         return BY_SYSTEM
+    if bucket is not None and bucket.plan.has_conflict and not _is_operators_setting(request):
+        return IN_CONFLICT
     if caller is not None and caller.table is not None:
         return tables.decide_in_scope(evaluate, request, *caller.table)
     if bucket is not None and bucket.plan.is_warehouse and tables.changes_catalog(request):

@@ -11,7 +11,7 @@ from objects.access.operations import OPERATIONS
 from objects.access.parameters import NO_PARAMETERS, Parameters
 from objects.access.requester import Requester
 from objects.metadata.found import Found
-from objstore_core.base.errors import AccessDenied
+from objstore_core.base.errors import AccessDenied, BucketInConflict
 from objstore_core.tenants.policy import purposes
 
 
@@ -49,6 +49,8 @@ def is_member(found: Found) -> bool:
 
 def _require_any_access(found: Found) -> None:
     assert found.bucket is not None
+    if found.bucket.plan.has_conflict:
+        raise BucketInConflict()
     configuration = found.bucket.configuration
     is_shared = configuration.policy is not None or configuration.acl.grants_beyond()
     is_shared = is_shared or configuration.container_acl is not None

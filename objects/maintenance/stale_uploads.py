@@ -17,6 +17,7 @@ from uuid import UUID
 from buckets import directory
 from buckets.configuration.lifecycle import LifecycleConfiguration
 from objects.values.staged import STAGED_HEADER
+from objstore_core.base.version import CONFLICT
 from objstore_core.django_helpers import statements
 
 
@@ -32,12 +33,13 @@ def stale_uploads(older_than_s: float, after: UUID, limit: int) -> list[UUID]:
             " AND initiated < trusted_time(statement_timestamp())"
             " - make_interval(secs => %s) AND id > %s"
             " AND (headers ? %s OR NOT EXISTS (SELECT FROM bucket_document d"
-            " WHERE d.bucket_id = upload.bucket_id AND d.kind = %s))"
+            " WHERE d.bucket_id = upload.bucket_id AND d.kind IN (%s, %s)))"
             " ORDER BY id LIMIT %s",
             older_than_s,
             after,
             STAGED_HEADER,
             directory.ROLE,
+            CONFLICT,
             limit,
         )
     ]

@@ -47,8 +47,8 @@ BEGIN
         FROM bucket b, LATERAL (SELECT * FROM tenant WHERE id = b.tenant_id OFFSET 0) o
         WHERE b.id = (decision ->> 'bucket')::uuid;
     ELSE
-        -- Others learn of a bucket's role in a namespace from their look-up.
-        SELECT NOT EXISTS (SELECT FROM bucket_document d WHERE d.bucket_id = b.id AND d.kind = 'cell_role')
+        -- Others learn of a bucket's role in a namespace, or of its conflict, from their look-up.
+        SELECT NOT EXISTS (SELECT FROM bucket_document d WHERE d.bucket_id = b.id AND d.kind IN ('cell_role', 'conflict'))
                AND (b.needs_lease IS NOT TRUE OR namespace_may_write(b.id)),
                b.versioning, EXISTS (SELECT FROM quotas_of(b.id)) INTO holds, versioning, limited
         FROM bucket b WHERE b.id = (decision ->> 'bucket')::uuid;

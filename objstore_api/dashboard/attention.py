@@ -8,6 +8,7 @@ from dataclasses import dataclass
 from datetime import timedelta
 from typing import Any
 
+from buckets import conflicts
 from objects.models import RemoteCopy
 from objects.services.reports import availability
 from objstore_core.base import clock, notices
@@ -104,6 +105,8 @@ def _clock() -> Iterator[Finding]:
 
 
 def _notices() -> Iterator[Finding]:
+    for one in conflicts.current():
+        yield Finding(str(one).replace("`", ""), "See the buckets", "/ui/buckets/", True)
     for topic, one in notices.read(config().home).items():
         if topic != notices.START:
             yield Finding(str(one).replace("`", ""), "See the drives", _CLUSTER, one.is_critical)

@@ -26,6 +26,7 @@ from objstore_site.failover import (
     rotation,
     strictness,
 )
+from objstore_site.failover.merge_trigger import MergeTrigger
 from objstore_site.failover.program import Program
 from objstore_site.failover.reports import View, read_view, view_file
 from objstore_site.failover.roster import Role, Roster
@@ -50,6 +51,7 @@ class ClusterServers:
 
     def __init__(self, site: Site) -> None:
         self.site = site
+        self.merge = MergeTrigger(site)
         self._own_redis_url = site.config.redis.url if site.has_own_redis else ""
         self._roster = site.stored_roster()
         self._began_in = (self._roster.epoch, self._roster.recovering)

@@ -216,6 +216,7 @@ class Runner:
         self._launch(cluster.pause())
         while True:
             self._restart_the_dead()
+            cluster.merge.end_abandoned_pause()
             self._sleep(LOOK_EVERY_S)
 
     def _wait_for_database(self, cluster: ClusterServers) -> None:
@@ -332,13 +333,20 @@ class Runner:
         if self._preparation is not None and self._watcher is not None:
             self._preparation.refresh_if(self._watcher.has_changed)
         signal_file = self.home.run / notices.OUTDATED_FILE
+        if self.cluster is not None:
+            if signal_file.exists() and (news := self.cluster.merge.follow(self._is_outdated)):
+                self.terminal.step("database", news)
+            return
         if not (self._may_restart_to_recover and signal_file.exists()):
             return
         signal_file.unlink()
         is_single = membership.read(self.home.path) is None
-        if is_single and OutdatedDatabase().message in _unready(self.config, timeout_s=10):
+        if is_single and self._is_outdated():
             self.terminal.step("database", "is older than the drives; restarting to recover")
             raise RestartNeeded
+
+    def _is_outdated(self) -> bool:
+        return OutdatedDatabase().message in _unready(self.config, timeout_s=10)
 
     def _open_cell_port(self) -> None:
         """Once a gateway has found that the store belongs to a namespace."""

@@ -726,6 +726,10 @@ ALTER TABLE "bucket_document" ADD CONSTRAINT "bucket_document_kind" CHECK ("kind
 ALTER TABLE "bucket_document" DROP CONSTRAINT "bucket_document_kind";
 ALTER TABLE "bucket_document" ADD CONSTRAINT "bucket_document_kind" CHECK ("kind" IN ('accelerate', 'acl', 'analytics', 'audit', 'cell_role', 'container_acl', 'container_metadata', 'cors', 'encryption', 'iceberg', 'intelligent_tiering', 'inventory', 'lifecycle', 'logging', 'metrics', 'mfa_delete', 'notification', 'object_lock', 'ownership', 'policy', 'public_access', 'replication', 'request_payment', 'tagging', 'version_retention', 'website'));
 
+-- migration buckets.0015_conflict
+ALTER TABLE "bucket_document" DROP CONSTRAINT "bucket_document_kind";
+ALTER TABLE "bucket_document" ADD CONSTRAINT "bucket_document_kind" CHECK ("kind" IN ('accelerate', 'acl', 'analytics', 'audit', 'cell_role', 'conflict', 'container_acl', 'container_metadata', 'cors', 'encryption', 'iceberg', 'intelligent_tiering', 'inventory', 'lifecycle', 'logging', 'metrics', 'mfa_delete', 'notification', 'object_lock', 'ownership', 'policy', 'public_access', 'replication', 'request_payment', 'tagging', 'version_retention', 'website'));
+
 -- migration cdn.0001_initial
 CREATE TABLE "cdn" ("id" uuid NOT NULL PRIMARY KEY, "name" text NOT NULL UNIQUE, "kind" text NOT NULL, "urls" jsonb NOT NULL, "resource_id" text NOT NULL, "domain" text NOT NULL, "scheme" text NOT NULL, "port" integer NULL, "secret" bytea NOT NULL, "created" timestamp with time zone DEFAULT (STATEMENT_TIMESTAMP()) NOT NULL, "tenant_id" uuid NULL);
 CREATE TABLE "cdn_attachment" ("bucket_id" uuid NOT NULL PRIMARY KEY, "bucket" text NOT NULL, "host" text NOT NULL UNIQUE, "ttl_s" integer NOT NULL, "cdn_id" uuid NOT NULL);
@@ -2251,8 +2255,8 @@ BEGIN
         FROM bucket b, LATERAL (SELECT * FROM tenant WHERE id = b.tenant_id OFFSET 0) o
         WHERE b.id = (decision ->> 'bucket')::uuid;
     ELSE
-        -- Others learn of a bucket's role in a namespace from their look-up.
-        SELECT NOT EXISTS (SELECT FROM bucket_document d WHERE d.bucket_id = b.id AND d.kind = 'cell_role')
+        -- Others learn of a bucket's role in a namespace, or of its conflict, from their look-up.
+        SELECT NOT EXISTS (SELECT FROM bucket_document d WHERE d.bucket_id = b.id AND d.kind IN ('cell_role', 'conflict'))
                AND (b.needs_lease IS NOT TRUE OR namespace_may_write(b.id)),
                b.versioning, EXISTS (SELECT FROM quotas_of(b.id)) INTO holds, versioning, limited
         FROM bucket b WHERE b.id = (decision ->> 'bucket')::uuid;
@@ -3866,8 +3870,8 @@ BEGIN
         FROM bucket b, LATERAL (SELECT * FROM tenant WHERE id = b.tenant_id OFFSET 0) o
         WHERE b.id = (decision ->> 'bucket')::uuid;
     ELSE
-        -- Others learn of a bucket's role in a namespace from their look-up.
-        SELECT NOT EXISTS (SELECT FROM bucket_document d WHERE d.bucket_id = b.id AND d.kind = 'cell_role')
+        -- Others learn of a bucket's role in a namespace, or of its conflict, from their look-up.
+        SELECT NOT EXISTS (SELECT FROM bucket_document d WHERE d.bucket_id = b.id AND d.kind IN ('cell_role', 'conflict'))
                AND (b.needs_lease IS NOT TRUE OR namespace_may_write(b.id)),
                b.versioning, EXISTS (SELECT FROM quotas_of(b.id)) INTO holds, versioning, limited
         FROM bucket b WHERE b.id = (decision ->> 'bucket')::uuid;

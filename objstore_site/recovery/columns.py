@@ -42,6 +42,11 @@ def digests_of(row: str) -> str:
 
 def combine(stage: Staged, table: str, touched: str) -> list[dict[str, Any]]:
     """Add this database's changes to the journal's rows. Returns those that lose a change."""
+    return [row for row, _ in combine_rows(stage, table, touched)]
+
+
+def combine_rows(stage: Staged, table: str, touched: str) -> list[tuple[dict[str, Any], set[str]]]:
+    """As `combine`, and each row comes with the columns in which it loses a change."""
     names = {"table": table, "key": stage.key(table), "own_key": stage.key(table, "o")}
     listed = (one.name for one in schema.columns(stage.connection, table) if not one.is_key)
     keep = _KEEP.format(columns=", ".join(f'"{name}"' for name in listed), **names)
@@ -52,7 +57,7 @@ def combine(stage: Staged, table: str, touched: str) -> list[dict[str, Any]]:
         kept = {name for name in ours if ours[name] != base.get(name)}
         if kept & _GROUPS.get(table, set()):
             kept |= _GROUPS[table]
-        items, has_conflict = {}, False
+        items, lost = {}, set()
         for name in kept - _INCIDENTAL:
             sides = base.get(name), ours[name], theirs[name]
             if name in _ITEMIZED and name in base:
@@ -61,10 +66,11 @@ def combine(stage: Staged, table: str, touched: str) -> list[dict[str, Any]]:
                 is_lost = theirs[name] not in sides[:2]
                 if is_lost and (table, name) == ("account_user", "policy"):
                     items[name] = denials.added(own[name], row[name]) or own[name]
-            has_conflict |= is_lost
+            if is_lost:
+                lost.add(name)
         stage.run(keep, Jsonb(items), list(kept - items.keys()), Jsonb(key))
-        if has_conflict:
-            conflicts.append(row)
+        if lost:
+            conflicts.append((row, lost))
     return conflicts
 
 

@@ -4,7 +4,7 @@ from __future__ import annotations
 
 from psycopg.types.json import Jsonb
 
-from objstore_site.recovery.staging import Staged
+from objstore_site.recovery.staging import Conflict, Staged
 
 # Rotating the master key changes how local versions are sealed, but not `rotated`.
 _DIFFERENT = """
@@ -18,7 +18,7 @@ UPDATE later.{table} SET encryption = jsonb_set(
 """
 _RENAME = """
 UPDATE later.kms_key t SET name = left(t.name, 45) || '-recovered-' || right(t.id::text, 8)
-  FROM kms_key o WHERE o.name = t.name AND o.id <> t.id RETURNING o.name, t.name
+  FROM kms_key o WHERE o.name = t.name AND o.id <> t.id RETURNING o.name, t.name, t.tenant_id
 """
 # A wrapped data key is random, so an equal one came from the journal.
 _FOLLOW = """
@@ -49,8 +49,11 @@ def combine(stage: Staged) -> None:
 
 def make_way(stage: Staged) -> list[str]:
     """Rename the journal's keys whose names others have here. Call it after objects are taken."""
-    renamed = stage.run(_RENAME)
-    for old, new in renamed:
+    texts = []
+    for old, new, tenant_id in stage.run(_RENAME):
         for table in ("version", "upload"):
             stage.run(_FOLLOW.format(table=table), new, old)
-    return [f"There are two KMS keys {old}; one is now named {new}." for old, new in renamed]
+        texts.append(f"There are two KMS keys {old}; one is now named {new}.")
+        if tenant_id:
+            stage.conflicts.append(Conflict(str(tenant_id), texts[-1]))
+    return texts

@@ -20,6 +20,7 @@ from msgspec.structs import replace
 from objstore_core.base.config import environment
 from objstore_core.base.errors import InvalidRequest
 from objstore_core.base.isolation import python_command
+from objstore_site import locks
 from objstore_site.failover import data_directory, members
 from objstore_site.failover.client import Agents, offers_drives, primary_of
 from objstore_site.failover.reports import Report
@@ -86,7 +87,7 @@ class Survey:
             f"These hosts do not answer: {missing}. Start `objstore run` on each that has"
             " survived, make sure that the others are stopped and not just cut off, and run this"
             " again with --yes. Revocations and locks that only they have will not apply. If they"
-            " return with any, requests are refused until you run `objstore reconcile --yes`."
+            " return with any, requests are refused until the cluster has merged them."
         )
 
     @property
@@ -189,6 +190,17 @@ def _recover(survey: Survey, source: Source | None, say: Callable[[str], None]) 
     if source is None:
         say("This host's copy of the database is the primary now.")
     return outcome
+
+
+def abandon(survey: Survey) -> None:
+    """End the pause of a recovery that was killed on this host, with the former database."""
+    site, roster = survey.site, survey.roster
+    with (site.directory / "recovery.lock").open("w") as lock:
+        if not locks.try_lock(lock.fileno()):
+            raise InvalidRequest("A recovery is already running on this host.")
+        data_directory.undo_replacement(site)
+        resumed = replace(roster, recovering="", revision=roster.revision + 1)
+        _announce(survey, Agents(site), resumed)
 
 
 def from_journal(options: Sequence[str]) -> Source:

@@ -12,7 +12,15 @@ from dataclasses import dataclass, field
 from typing import Any
 
 from objstore_core.base.errors import ConfigurationError
-from objstore_site.recovery import columns, denials, divergence, kms_keys, locations
+from objstore_site.recovery import (
+    closing,
+    columns,
+    denials,
+    divergence,
+    keeping_both,
+    kms_keys,
+    locations,
+)
 from objstore_site.recovery.protection import revoke_grants
 from objstore_site.recovery.staging import Staged, name_of
 from storage_nodes.journal import access_tables, schema
@@ -43,6 +51,11 @@ _KEEP_VERSIONING = """
 UPDATE {table} o SET object_lock = o.object_lock OR t.object_lock, versioning = t.versioning
   FROM {other} t WHERE o.id = t.id
    AND (t.object_lock AND NOT o.object_lock OR o.versioning = '' AND t.versioning <> '')
+"""
+# An earlier merge with the same history may have kept an object under another key.
+_KEEP_RECOVERED_KEYS = """
+UPDATE later.version t SET key = v.key FROM version v
+ WHERE v.id = t.id AND v.key <> t.key AND v.key ~ '[.]recovered-[0-9a-f]{8}$'
 """
 # Whether the journal's row `t` is news. Its snapshot has no events, but some rows have revisions.
 _CHANGED_THERE = """
@@ -97,13 +110,19 @@ class Merged:
     events_lost: list[str] = field(default_factory=list)
 
 
-def merge(stage: Staged) -> Merged:
-    """Raises `ConfigurationError` if the histories cannot be combined without loss."""
+def merge(stage: Staged, *, keeps_both: bool = False) -> Merged:
+    """Raises `ConfigurationError` if the histories cannot be combined without loss.
+
+    `keeps_both` is for a merge that nobody watches; see `keeping_both`.
+    """
     result = Merged(reached=stage.report.reached, events_lost=stage.report.events_lost)
     divergence.find(stage)
     kms_keys.combine(stage)
     stage.run(_KEEP_VERSIONING.format(table="bucket", other="later.bucket"))
     stage.run(_KEEP_VERSIONING.format(table="later.bucket", other="bucket"))
+    stage.run(_KEEP_RECOVERED_KEYS)
+    if keeps_both:
+        result.conflicts += keeping_both.objects(stage)
     for name in ("versions_prepare.sql", "versions_merge.sql", "versions_apply.sql"):
         stage.run_file(name)
     locations.take_segments(stage, _touched("segment"))
@@ -114,6 +133,8 @@ def merge(stage: Staged) -> Merged:
         _renumber(stage, table)
     stage.run("CREATE TEMP TABLE retained (id uuid) ON COMMIT DROP")
     for table in (*_NEEDED, *others):
+        if keeps_both:
+            result.conflicts += keeping_both.names(stage, table)
         result.conflicts += _merge_table(stage, table)
     for table, column, refuses in access_tables.SWITCHES:
         stage.run(
@@ -178,13 +199,10 @@ def _merge_table(stage: Staged, table: str) -> list[str]:
             touched=touched, inserted=inserted, deleted=deleted, changed_there=changed_there
         )
         rows += [row for (row,) in stage.run(half_deleted)]
+    changed = [(row, set[str]()) for row in rows]
     if table in divergence.MERGED_BY_COLUMN:
-        rows += columns.combine(stage, table, touched)
-    conflicts = renamed + [
-        f"Both histories changed the {_describe(stage, table, row)}; this database's change stays."
-        + (" The other's removals and denials count too." if "inline_policies" in row else "")
-        for row in rows
-    ]
+        changed += columns.combine_rows(stage, table, touched)
+    conflicts = renamed + [_changed_twice(stage, table, *one) for one in changed]
     wanted = f"NOT {touched} OR CASE WHEN {deleted} THEN {needed} ELSE {has_base} END"
     if table in ("bucket", "tenant"):
         conflicts += stage.make_way(table, f"later.{table}", table, wanted)
@@ -194,13 +212,25 @@ def _merge_table(stage: Staged, table: str) -> list[str]:
     if table in ("bucket", "tenant", "kms_key", "storage_class", "drive", "node", "zone"):
         stage.require_placed(table, f"({wanted}) AND {needed}")
     lost = stage.unplaced(table, wanted) if table != "daily_traffic" else []
-    for row in (*rows, *lost) if policies else ():
+    for row in (*(row for row, _ in changed), *lost) if policies else ():
         if row["kind"] == "policy" and row["bucket_id"] in policies:
             conflicts += _keep_denials(stage, row["bucket_id"], policies[row["bucket_id"]])
-    return conflicts + [
-        f"Both histories created the {_describe(stage, table, row)}; this database's stays."
-        for row in lost
-    ]
+    return conflicts + [_created_twice(stage, table, row) for row in lost]
+
+
+def _changed_twice(stage: Staged, table: str, row: dict[str, Any], lost: set[str]) -> str:
+    subject = _describe(stage, table, row)
+    text = f"Both histories changed the {subject}; this database's change stays."
+    if "inline_policies" in row:
+        text += " The other's removals and denials count too."
+    closing.note(stage, table, row, text, lost)
+    return text
+
+
+def _created_twice(stage: Staged, table: str, row: dict[str, Any]) -> str:
+    text = f"Both histories created the {_describe(stage, table, row)}; this database's stays."
+    closing.note(stage, table, row, text)
+    return text
 
 
 def _keep_denials(stage: Staged, bucket_id: str, theirs: str) -> list[str]:

@@ -20,8 +20,8 @@ from objstore_core.base.errors import ConfigurationError
 from objstore_core.base.isolation import python_command
 from objstore_features.backup import reconcile
 from objstore_site.preparation import functions
-from objstore_site.recovery import comparison, divergence, merging, protection
-from objstore_site.recovery.staging import staged
+from objstore_site.recovery import closing, comparison, divergence, merging, protection
+from objstore_site.recovery.staging import Conflict, staged
 from storage_nodes.cluster.marking import is_unknown
 from storage_nodes.journal.format import Place
 from storage_nodes.journal.rebuild import history, new_history
@@ -79,6 +79,8 @@ class Result:
     protected: protection.Protected | None = None
     gaps: list[str] = field(default_factory=list)
     outcome: reconcile.Outcome | None = None
+    # What an automatic merge has closed, and how to reopen it.
+    closed: list[str] = field(default_factory=list)
 
 
 def migrate(connection: Connection) -> None:
@@ -131,8 +133,7 @@ def run(
     with connection.transaction(force_rollback=dry_run):
         connection.execute(_SETTINGS)
         journal = None if plan.discards else _choose(connection, directories, plan)
-        if journal is not None:
-            _take_in(connection, journal, plan, result)
+        conflicts = [] if journal is None else _take_in(connection, journal, plan, result)
         # The marks of other histories remain; only a merge of their own may accept them.
         others = [] if plan.discards else _of_other_histories(connection, directories, journal)
         accepted = [one for one in directories if one not in others]
@@ -145,6 +146,8 @@ def run(
         notes = new_history.begin_history(connection, directories, plan.cause, left_ahead=others)
         if journal is not None:
             divergence.remember_merge(connection)
+        if plan.cause == AUTOMATIC:
+            result.closed = closing.close(connection, conflicts)
         connection.execute(_EXPIRE_CURSORS)
         if not plan.restores_access:
             connection.execute(_END_SESSIONS)
@@ -158,7 +161,9 @@ def run(
     return result
 
 
-def _take_in(connection: Connection, journal: History, plan: Plan, result: Result) -> None:
+def _take_in(
+    connection: Connection, journal: History, plan: Plan, result: Result
+) -> list[Conflict]:
     if journal.is_mixed:
         raise ConfigurationError(
             "Two copies of the database have written the same journal, so its changes cannot be"
@@ -182,7 +187,8 @@ def _take_in(connection: Connection, journal: History, plan: Plan, result: Resul
         if plan.goes_back:
             result.protected = protection.keep(stage, keeps_access=not plan.restores_access)
         else:
-            result.merged = merging.merge(stage)
+            result.merged = merging.merge(stage, keeps_both=plan.cause == AUTOMATIC)
+    return stage.conflicts
 
 
 def _choose(connection: Connection, directories: Sequence[Directory], plan: Plan) -> History | None:

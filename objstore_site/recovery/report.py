@@ -44,6 +44,7 @@ def lines(result: Result) -> list[str]:
         *(_merged(result.merged) if result.merged else ()),
         *(_protected(result.protected) if result.protected else ()),
         *(_reconciled(result.outcome) if result.outcome else ()),
+        *result.closed,
     ]
 
 

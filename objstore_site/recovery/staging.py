@@ -9,7 +9,7 @@ from __future__ import annotations
 from collections.abc import Iterator
 from contextlib import contextmanager
 from pathlib import Path
-from typing import Any
+from typing import Any, NamedTuple
 
 from psycopg.errors import UniqueViolation
 
@@ -41,6 +41,14 @@ SELECT DISTINCT conrelid::regclass::text FROM pg_constraint
 """
 
 
+class Conflict(NamedTuple):
+    """A collision that a person should review. `owner` is the id of a bucket or a tenant."""
+
+    owner: str
+    text: str
+    dropped: dict[str, Any] | None = None
+
+
 class Staged:
     """Conditions are SQL over the row `t`, in which `{key}` stands for its primary key as JSON."""
 
@@ -48,6 +56,7 @@ class Staged:
         self.connection = connection
         self.journal = journal
         self.report = Report()
+        self.conflicts: list[Conflict] = []
 
     def run(self, statement: str, *parameters: object) -> list[tuple[Any, ...]]:
         cursor = self.connection.execute(statement.encode(), parameters or None)
@@ -132,9 +141,14 @@ class Staged:
             f"UPDATE {loser} t SET {extra},"
             " name = rtrim(left(t.name, 44), '.-') || '-recovered-' || right(t.id::text, 8)"
             f" FROM {winner} o WHERE {clash} AND o.id <> t.id"
-            f" AND ({where.replace('{key}', self.key(table))}) RETURNING o.name, t.name"
+            f" AND ({where.replace('{key}', self.key(table))})"
+            " RETURNING o.name, t.name, o.id::text, t.id::text"
         )
-        return [f"There are two {table}s {old}; one is now named {new}." for old, new in renamed]
+        texts = []
+        for old, new, *owners in renamed:
+            texts.append(f"There are two {table}s {old}; one is now named {new}.")
+            self.conflicts += [Conflict(owner, texts[-1]) for owner in owners]
+        return texts
 
     def _replace(self, table: str, names: list[str], differs: str) -> None:
         """Update rows that pass names to each other, which PostgreSQL checks row by row."""

@@ -7,6 +7,7 @@ from collections.abc import Callable, Sequence
 from typing import Any
 
 from objstore_core.base.errors import BadFormat, ShardCorrupt, ShardMissing
+from objstore_core.django_helpers import statements
 from storage_nodes.cluster.marking import is_unknown
 from storage_nodes.formats.shard_name import JournalName
 from storage_nodes.journal.access_tables import DOCUMENT_KINDS, IDENTITIES
@@ -16,6 +17,28 @@ from storage_nodes.stores.base import ShardStore
 _PIECE = 4 << 20
 # A new row of these can bring a `Deny`, or require a code. One of the other tables only grants.
 _RESTRICTED_BY_INSERT = ("iam_policy", "iam_membership", "identity_mapping", "second_factor")
+# The tables that a log-in updates, and the columns that it changes there.
+_SET_BY_LOGIN = {
+    "auth_user": ["last_login"],
+    "second_factor": ["last_step"],
+    "identity_account": ["as_of"],
+    "account_user": [],
+}
+# Serial ids are drawn by both histories, so `date_joined` tells log-ins apart. Every token has its
+# own `jti` claim.
+_DIFFERS = """
+SELECT EXISTS (
+    SELECT FROM {table} o, jsonb_populate_record(o, (%(change)s::jsonb #> '{{body,row}}')
+                                                    - %(ignored)s::text[]) t
+     WHERE o.id = %(id)s
+       AND to_jsonb(o) -> 'date_joined' IS NOT DISTINCT FROM to_jsonb(t) -> 'date_joined'
+       AND to_jsonb(o) #- '{{claims,jwt:jti}}' <> to_jsonb(t) #- '{{claims,jwt:jti}}')
+"""
+# A person's first log-in creates a user with its memberships.
+_LACKS_MEMBERSHIP = """
+SELECT EXISTS (SELECT FROM account_user u WHERE id = %s AND NOT EXISTS (
+    SELECT FROM iam_membership WHERE user_id = u.id AND group_id = %s))
+"""
 
 
 async def unknown_files(store: ShardStore, known: int) -> list[JournalName]:
@@ -63,6 +86,12 @@ def may_restrict(entry: Entry, has_bucket: Callable[[str], bool]) -> bool:
         return row["kind"] in (*DOCUMENT_KINDS, "audit", "object_lock") and has_bucket(
             row["bucket_id"]
         )
+    if operation == "update" and table in _SET_BY_LOGIN:
+        ignored, text = ["revision", *_SET_BY_LOGIN[table]], bytes(entry.payload).decode()
+        query = _DIFFERS.format(table=table)
+        return bool(statements.rows(query, change=text, ignored=ignored, id=row["id"])[0][0])
+    if (operation, table) == ("insert", "iam_membership"):
+        return bool(statements.one(_LACKS_MEMBERSHIP, row["user_id"], row["group_id"]))
     if operation == "insert":
         return table in _RESTRICTED_BY_INSERT
     return table in (*IDENTITIES, "tenant", "kms_key")

@@ -77,24 +77,31 @@ class RecoveryCampaign:
         self._command(survivor, "cluster", "recover", "--yes", *options, statuses=statuses)
         survivor.wait_until_ready()
         self.model.put(survivor)
+        earlier = _last_merge(survivor)
         if not self.holds:
             self._sql(_WITHOUT_HOLDS, survivor)
         with self.model.writing():
             for host in others:
                 host.start(wait=False)
-            self.primary = self.cluster.settled(len(self.cluster.hosts))
-            wait_for(
-                lambda: not self._status()["collection"]["drives_unverified"],
-                "the drives",
-                within_s=WITHIN_S,
-            )
             if self.holds:
-                wait_for(lambda: self._status()["collection"]["refuses_requests"], "the refusal")
-                wait_for(lambda: not survivor.is_ready(), "the gateway to refuse requests")
-            else:
-                self._settle()
+                self._wait_for_merge(survivor, earlier)
+                return
+            self._settle()
             self._collect()
             self._command(self.primary, "reconcile", "--yes")
+
+    def _wait_for_merge(self, primary, earlier):
+        """The cluster merges by itself, and an operator who asks for that meanwhile just waits."""
+        wait_for(
+            lambda: _last_merge(primary) != earlier,
+            "the automatic merge",
+            within_s=WITHIN_S,
+            tail=primary.log_tail,
+        )
+        self._command(primary, "reconcile", "--yes")
+        self._settle()
+        causes = "SELECT cause FROM database_history WHERE cause <> 'start' ORDER BY number DESC"
+        assert self._sql(causes)[0] == ("automatic",)
 
     def rebuild(self):
         self.stale_host("--from", "journal")
@@ -156,6 +163,10 @@ class RecoveryCampaign:
     def _command(self, host, *words, statuses=(0,)):
         done = host.command(*words, within_s=WITHIN_S)
         assert done.returncode in statuses, f"{' '.join(words)}: {done.stdout}{done.stderr}"
+
+
+def _last_merge(host):
+    return [file.read_text() for file in host.home.glob("*/automatic-merge.json")]
 
 
 @contextmanager

@@ -13,6 +13,7 @@ from urllib.parse import quote
 from buckets.configuration.website import RoutingRule, Website
 from objects.access.requester import Requester
 from objects.metadata.found import Question
+from objects.services import denials
 from objects.services.versions import read
 from objects.store import Store
 from objstore_api.s3.handlers import cors
@@ -23,6 +24,7 @@ from objstore_api.s3.wire import Call, Header, Operation, Reply, header
 from objstore_core.base.config import Websites
 from objstore_core.base.errors import (
     AccessDenied,
+    BucketInConflict,
     MethodNotAllowed,
     NoSuchBucket,
     NoSuchKey,
@@ -60,6 +62,8 @@ async def serve(call: Call, store: Store) -> Reply:
         raise NoSuchBucket()
     if call.found.bucket.suspended:
         raise AccessDenied()
+    if call.found.bucket.plan.has_conflict:
+        raise BucketInConflict()
     site = call.found.bucket.configuration.get(Website)
     if site is None:
         raise NoSuchWebsiteConfiguration()
@@ -103,7 +107,8 @@ async def _find(call: Call, store: Store, key: str) -> read.Readable:
 
 async def _readable(call: Call, store: Store, key: str) -> read.Readable | None:
     try:
-        return await _find(call, store, key)
+        with denials.probing():
+            return await _find(call, store, key)
     except (AccessDenied, NoSuchKey):
         return None
 

@@ -11,13 +11,13 @@ import msgspec
 
 from buckets.values import BucketView
 from objects.access.authorization import check_now_and_at_commit
-from objects.access.evaluator import evaluate
+from objects.access.evaluator import IN_CONFLICT, evaluate
 from objects.access.operations import OPERATIONS
 from objects.access.parameters import NO_PARAMETERS, Parameters
 from objects.access.request import AccessRequest, Overrides
 from objects.metadata.found import Found, VersionView
 from objects.values.client import Client, ClientInfo
-from objstore_core.base.errors import AccessDenied, NoSuchBucket
+from objstore_core.base.errors import AccessDenied, BucketInConflict, NoSuchBucket
 from objstore_core.tenants.access import ALLOW_ALL
 from objstore_core.tenants.policy.parser import compile_policy
 from objstore_core.tenants.policy.statements import Decision, Policy, Statement
@@ -139,6 +139,8 @@ def _with_denials_only(caller: Caller) -> Caller:
 
 def _refusal(request: AccessRequest, permission: Permission) -> Decision | None:
     decision = evaluate(request)
+    if decision is IN_CONFLICT:
+        raise BucketInConflict()  # unlike a denial, it is retried
     is_refused = not decision.allowed if permission.needs_allow else decision.is_explicit_deny
     return decision if is_refused else None
 

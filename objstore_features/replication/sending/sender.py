@@ -18,7 +18,7 @@ from buckets.values import BucketView
 from objects import blocking
 from objects.models import Version
 from objstore_core.base import backoff
-from objstore_core.base.errors import OutdatedDatabase, StoreError
+from objstore_core.base.errors import BucketInConflict, OutdatedDatabase, StoreError
 from objstore_core.base.io import bridge
 from objstore_core.base.observability import metrics
 from objstore_core.django_helpers import statements
@@ -194,7 +194,7 @@ class Sender:
                 return
 
     def _is_outage(self, error: Exception) -> bool:
-        if isinstance(error, OutdatedDatabase):
+        if isinstance(error, OutdatedDatabase | BucketInConflict):
             error = Down(error.message)
         if not isinstance(error, Unavailable):
             return False

@@ -2,6 +2,7 @@
 
 from __future__ import annotations
 
+import fcntl
 import json
 from argparse import SUPPRESS
 from typing import Any
@@ -10,17 +11,20 @@ from django.core.management import call_command
 from django.core.management.base import CommandError, CommandParser
 from django.db import connections
 
+from buckets import conflicts
 from objstore_core.base.config import config
 from objstore_core.base.db import conninfo
 from objstore_core.base.errors import StoreError
 from objstore_core.base.settings import values
 from objstore_core.django_helpers.commands import ACTOR, StoreCommand
+from objstore_site import locks
 from objstore_site.failover.client import primary_of
+from objstore_site.failover.merge_trigger import merge_lock
 from objstore_site.failover.site import Site
 from objstore_site.local.complaint import Complaint
 from objstore_site.local.home import Home
 from objstore_site.management.commands.rebuild import home_drives, run_beside_own_database
-from objstore_site.recovery import lost_database, procedure, report, restore
+from objstore_site.recovery import lost_database, procedure, report, restore, unattended
 from objstore_site.recovery.cluster import DAMAGE_FOUND, FromOwnCopy, flush_journal
 from storage_nodes.cluster import holds
 
@@ -76,6 +80,14 @@ class Command(StoreCommand):
             action="store_true",
             help="keep the database as it is, and the files that it does not know in quarantine",
         )
+        direction.add_argument(
+            "--reopen",
+            metavar="BUCKET",
+            help="in a running store, reopen a bucket that a conflict has closed",
+        )
+        direction.add_argument(
+            "--reopen-tenant", metavar="TENANT", help="reopen all such buckets of a tenant"
+        )
         parser.add_argument("--dry-run", action="store_true", help="only say what would change")
         parser.add_argument(
             "--yes", action="store_true", help="confirm that a highly available cluster may pause"
@@ -83,13 +95,17 @@ class Command(StoreCommand):
         parser.add_argument("--json", action="store_true", help="print one JSON document")
         # For `cluster recover`, whose copy of a standby always begins a new history.
         parser.add_argument("--from-standby", action="store_true", help=SUPPRESS)
+        # For the runner of a cluster's primary.
+        parser.add_argument("--automatic", action="store_true", help=SUPPRESS)
 
     def handle(self, *args: Any, **options: Any) -> None:
         if options["restore_access"] and not options["no_roll_forward"]:
             raise CommandError("--restore-access needs --no-roll-forward.")
         try:
             site = Site.of(config())
-            if "DATABASE_URL" in config().explicit and config().database.url:
+            if options["reopen"] is not None or options["reopen_tenant"] is not None:
+                self._reopen(options)
+            elif "DATABASE_URL" in config().explicit and config().database.url:
                 self._reconcile(options)
             elif site and site.membership.is_ha:
                 self._in_cluster(site, options)
@@ -106,11 +122,23 @@ class Command(StoreCommand):
         except Complaint as error:
             raise CommandError(str(error)) from None
 
+    def _reopen(self, options: dict[str, Any]) -> None:
+        if any(options[name] for name in ("drive", "node", "accept_gaps", "dry_run")):
+            raise CommandError("Reopening takes no --drive, --node, --accept-gaps or --dry-run.")
+        if not config().database.url:
+            raise CommandError(f"No store is running in {config().home}. Start it first.")
+        is_tenant = options["reopen"] is None
+        name = options["reopen_tenant" if is_tenant else "reopen"]
+        names = conflicts.reopen(name, is_tenant=is_tenant, actor=ACTOR)
+        text = f"Reopened {', '.join(names)}."
+        self.stdout.write(json.dumps({"reopened": names}) if options["json"] else text)
+
     def _reconcile(self, options: dict[str, Any]) -> None:
         paths = options["drive"] or home_drives(config().home)
         directories, refused = restore.open_drives(paths, options["node"])
+        cause = procedure.AUTOMATIC if options["automatic"] else procedure.RECONCILE
         plan = procedure.Plan(
-            cause=procedure.STANDBY if options["from_standby"] else procedure.RECONCILE,
+            cause=procedure.STANDBY if options["from_standby"] else cause,
             goes_back=options["no_roll_forward"],
             restores_access=options["restore_access"],
             accepts_gaps=options["accept_gaps"],
@@ -147,8 +175,27 @@ class Command(StoreCommand):
             raise CommandError("In a highly available cluster, each host offers its own drives.")
         if options["no_roll_forward"]:
             raise CommandError("In a highly available cluster, use `objstore backup restore --to`.")
-        survey = lost_database.Survey.take(site)
-        primary = primary_of(survey.roster, survey.reports)
+        site.directory.mkdir(mode=0o711, exist_ok=True)
+        with merge_lock(site).open("w") as lock:
+            if not locks.try_lock(lock.fileno()):
+                if options["automatic"]:
+                    return
+                self.stderr.write("A merge is already running on this host. Waiting for it.")
+                fcntl.flock(lock, fcntl.LOCK_EX)
+                unattended.wait_for_primary(site)
+            survey = lost_database.Survey.take(site)
+            if options["automatic"]:
+                unattended.merge(survey, self.stderr.write)
+            else:
+                self._on_primary(survey, options)
+
+    def _on_primary(self, survey: lost_database.Survey, options: dict[str, Any]) -> None:
+        site, primary = survey.site, primary_of(survey.roster, survey.reports)
+        if primary is None and (busy := survey.roster.recovering):
+            raise CommandError(
+                f"The cluster is paused for a merge or recovery on {busy}. Wait for it or, if it"
+                " was killed, run `objstore cluster recover` there."
+            )
         if primary is None:
             raise CommandError(
                 "No primary is running. Start the hosts, or run `objstore cluster recover`."

@@ -44,7 +44,7 @@ COLUMNS = {
 ACTIVE_KINDS = {
     *("accelerate", "acl", "analytics", "container_acl", "container_metadata", "cors"),
     *("encryption", "inventory", "metrics", "object_lock", "ownership", "policy", "public_access"),
-    *("audit", "iceberg", "mfa_delete", "request_payment", "tagging", "website"),
+    *("audit", "conflict", "iceberg", "mfa_delete", "request_payment", "tagging", "website"),
 }
 TABLES = {
     **dict.fromkeys(("version", "upload", "part"), "Sent as items."),

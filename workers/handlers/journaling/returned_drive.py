@@ -10,11 +10,15 @@ import logging
 from collections.abc import Generator, Iterator
 from functools import cache
 
+from django.db.models import F
+
 from buckets.models import Bucket
 from objstore_core.base.config import config
 from objstore_core.base.errors import OutdatedDatabase, StoreError
 from objstore_core.jobs.step import Step
+from storage_nodes.formats.shard_name import JournalName
 from storage_nodes.journal import newer_rules
+from storage_nodes.journal.format import Entry
 from storage_nodes.models import DatabaseHistory, Drive, DriveCoverage
 from storage_nodes.node.keyfile import load
 from storage_nodes.stores.base import ShardStore
@@ -60,6 +64,23 @@ def _reached(node: HttpNode, drive: Drive) -> int:
     return max(history.values_list("position", flat=True), default=0)
 
 
+def _from_any_drive(name: JournalName) -> list[Entry] | None:
+    """A journal file is written to several drives. None if no reachable copy is intact."""
+    drives = Drive.objects.exclude(state=Drive.State.REMOVED)
+    drives = drives.order_by(F("last_seen").desc(nulls_last=True))
+    for uuid, address in drives.values_list("uuid", "node__address"):
+        node = run(_connect(address))
+        try:
+            entries = run(newer_rules.entries_of(HttpShardStore(uuid, node), name))
+        except StoreError:
+            continue
+        finally:
+            run(node.close())
+        if entries is not None:
+            return entries
+    return None
+
+
 def _search(store: ShardStore, known: int, reached: int, done: int) -> Generator[Step, None, bool]:
     @cache
     def has_bucket(bucket_id: str) -> bool:
@@ -70,7 +91,8 @@ def _search(store: ShardStore, known: int, reached: int, done: int) -> Generator
     for name in files:
         if name.kind != "jrn" or name.number <= done:
             continue
-        if (entries := run(newer_rules.entries_of(store, name))) is None:
+        entries = run(newer_rules.entries_of(store, name))
+        if entries is None and (entries := _from_any_drive(name)) is None:
             return True  # it may have held a revocation
         for entry in entries:
             if entry.xid <= reached:

@@ -18,6 +18,7 @@ from objects.services.lifecycle.expiry import expire
 from objects.services.lifecycle.selection import Position, counts, pages
 from objstore_core.base import clock
 from objstore_core.base.errors import StaleRevision
+from objstore_core.base.version import CONFLICT
 from objstore_core.django_helpers import statements
 from objstore_core.jobs.catalogue import LIFECYCLE
 from objstore_core.jobs.step import NotYet, Step
@@ -105,4 +106,5 @@ def _actions(bucket: BucketView, now: datetime) -> list[Action]:
 
 def _buckets() -> QuerySet[Bucket]:
     kinds = (LifecycleConfiguration.KIND, VersionRetention.KIND)
-    return Bucket.objects.filter(documents__kind__in=kinds).distinct().order_by("name")
+    with_rules = Bucket.objects.filter(documents__kind__in=kinds)
+    return with_rules.exclude(documents__kind=CONFLICT).distinct().order_by("name")
