@@ -20,6 +20,7 @@ class SiteConfig(AppConfig):
     def ready(self) -> None:
         """Checks register themselves when their module loads."""
         importlib.import_module("objstore_site.checks")
+        importlib.import_module("objstore_site.console.login_signals")
         allow_underscores()
         pre_save.connect(_without_form, sender="axes.AccessAttempt")
 

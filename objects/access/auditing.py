@@ -6,14 +6,16 @@ Each function returns once its record is durable, and otherwise raises `AuditUna
 from __future__ import annotations
 
 import json
-from collections.abc import Mapping
+from collections.abc import AsyncIterator, Iterator, Mapping
+from contextlib import asynccontextmanager, contextmanager
+from contextvars import ContextVar
 from dataclasses import replace
 
 from buckets.configuration.audit import BucketAudit
 from buckets.values import BucketView
 from objects.access.requester import Requester
 from objects.metadata.audit_records import Backlog
-from objects.metadata.found import Found
+from objects.metadata.found import Found, Question
 from objects.store import Store
 from objstore_core.base import request_context
 from objstore_core.base.errors import StoreError
@@ -24,12 +26,44 @@ READS = ("Get", "Head", "List", "Select", "Preview", "Verify")
 # Anybody can cause denials and anonymous reads, so they leave the rest of the backlog to others.
 _STRANGERS_SHARE = 0.5
 _MAX_KEY_LENGTH = 1024
+_unrecorded: ContextVar[tuple[str, ...]] = ContextVar("unrecorded", default=())
+
+
+@contextmanager
+def probing(*, is_shown: bool = True) -> Iterator[None]:
+    """For the server's own look-ups, whose refusal is not a denial of the client's request.
+
+    An allowed one counts as a read if its result `is_shown`. An error that leaves the block is
+    recorded like any other.
+    """
+    types = ("denial",) if is_shown else ("denial", "read")
+    token = _unrecorded.set(_unrecorded.get() + types)
+    try:
+        yield
+    finally:
+        _unrecorded.reset(token)
+
+
+@asynccontextmanager
+async def renaming(
+    store: Store, who: Requester, bucket: str, source: str, destination: str
+) -> AsyncIterator[None]:
+    """Record a denial inside the block under both names."""
+    try:
+        yield
+    except StoreError as error:
+        if is_denial(error):
+            view = (await store.look(Question(None, bucket))).bucket
+            ends = {"from": source[:_MAX_KEY_LENGTH], "to": destination[:_MAX_KEY_LENGTH]}
+            for key in (source, destination):
+                await denial(store, context_of(who), view, error, key, detail={"rename": ends})
+        raise
 
 
 async def read(store: Store, who: Requester, found: Found, action: str, key: str | None) -> None:
     """Record that a read was allowed, if its bucket asks for that."""
     bucket, version = found.bucket, found.version
-    if bucket is None or not bucket.plan.audits_reads:
+    if bucket is None or not bucket.plan.audits_reads or "read" in _unrecorded.get():
         return
     detail = {"id": str(version.id)} if version and found.question.key == key else {}
     fields = {"type": "read", "action": action, "key": key, "detail": detail}
@@ -50,21 +84,23 @@ async def denial(
     error: BaseException | None,
     key: str | None,
     action: str = "",
+    detail: Mapping[str, object] | None = None,
 ) -> None:
     """Record the error if it is a denial that the bucket asks for, and does not have yet."""
     if bucket is None or not bucket.plan.audits_denials or not is_denial(error):
         return
     assert isinstance(error, StoreError)
-    if error.audited == (bucket.name, key):
+    if (bucket.name, key) in error.audited or "denial" in _unrecorded.get():
         return
     fields = {
         "type": "denial",
         "action": action or context.operation,
         "key": key and key[:_MAX_KEY_LENGTH],
-        "detail": {"code": error.public.code},
+        "detail": {"code": error.public.code, **(detail or {})},
     }
     await _add(store, bucket, context, fields, _STRANGERS_SHARE)
-    error.audited = (bucket.name, key)
+    # A record without a key would add nothing to this one.
+    error.audited |= {(bucket.name, key), (bucket.name, None)}
 
 
 def context_of(who: Requester) -> RequestContext:

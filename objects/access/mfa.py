@@ -9,10 +9,11 @@ from uuid import UUID
 
 from buckets import directory
 from objects.access import authorization
+from objects.access.evaluator import NEEDS_MFA
 from objects.access.requester import Requester
 from objects.store import Store
 from objects.values.client import MFA_HEADER
-from objstore_core.base.errors import AccessDenied, InvalidArgument
+from objstore_core.base.errors import AccessDenied, InvalidArgument, StoreError
 from objstore_core.tenants.principal import Caller
 
 _VALUE = re.compile(r"(\S.{0,255}?) +([0-9]{3} ?[0-9]{3})")
@@ -23,6 +24,11 @@ async def verify(store: Store, who: Requester) -> None:
     if value := who.client.headers.get(MFA_HEADER):
         who.mfa_check = who.mfa_check or asyncio.ensure_future(_check(store, who, value))
         who.mfa_device = await who.mfa_check
+
+
+def is_missing(error: StoreError) -> bool:
+    """Whether MFA Delete caused this refusal."""
+    return error.message == NEEDS_MFA.reason
 
 
 async def use_code(store: Store, caller: Caller | None, serial: str, code: str) -> int:

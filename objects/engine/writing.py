@@ -5,6 +5,7 @@ from __future__ import annotations
 from typing import Any
 from uuid import UUID
 
+from buckets.configuration.audit import BucketAudit
 from buckets.storage_classes import STANDARD
 from buckets.values import BucketView
 from objects.access.ownership import owner_of_new, writer_of
@@ -36,7 +37,14 @@ COMMITTED = failpoints.declare(
 _ATTEMPTS = 5
 
 
-async def put(store: Store, found: Found, key: str, body: Body, draft: Draft) -> Written:
+async def put(
+    store: Store,
+    found: Found,
+    key: str,
+    body: Body,
+    draft: Draft,
+    audit_detail: dict[str, Any] | None = None,
+) -> Written:
     """Make `body` the latest version of `key`; durable and visible when this returns."""
     bucket = found.bucket
     assert bucket is not None
@@ -49,6 +57,8 @@ async def put(store: Store, found: Found, key: str, body: Body, draft: Draft) ->
     if bucket.has_quota and not draft.ignores_quota:
         await check_room(store, bucket, key, body.length)
     taken, envelope = await take_version(store, bucket, made, body, draft)
+    if audit_detail and BucketAudit.KIND in bucket.documents:
+        made["audit_detail"] = audit_detail
     row = Row("put", found, key, made, conditions=draft.conditions.as_json())
     row.ignores_quota = draft.ignores_quota
     outcome = await commit_taken(store, found, row, taken)

@@ -5,6 +5,7 @@ from __future__ import annotations
 from buckets.values import BucketView
 from objects.access import auditing
 from objects.access.auditing import is_denial as is_denial
+from objects.access.auditing import probing as probing
 from objects.metadata.found import Question
 from objects.store import Store
 from objstore_core.base.errors import StoreError

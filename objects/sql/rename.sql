@@ -48,6 +48,9 @@ BEGIN
                            THEN one -> 'encryption' ELSE old.encryption END,
         'extents', to_jsonb(ARRAY(SELECT jsonb_build_array(segment_id, "offset", record_size, skip, length)
                                   FROM extent WHERE version_id = old.id ORDER BY position)));
+    -- For the audit records of both changes.
+    PERFORM set_config('objstore.audit_detail', jsonb_build_object(
+        'rename', jsonb_build_object('from', old.key, 'to', body -> 'key'))::text, true);
     made := apply_metered(jsonb_strip_nulls(jsonb_build_object('kind', 'put', 'context', request -> 'context')),
                           body, versioning, moment, false);
     IF old.tiering ? 'copy' THEN
@@ -60,6 +63,7 @@ BEGIN
     END IF;
     -- With a condition, the delete does not extend to versions that only another cell has seen.
     removed := commit_delete(one -> 'delete', jsonb_build_object('id', old.id), versioning, moment);
+    PERFORM set_config('objstore.audit_detail', '', true);
     INSERT INTO usage_delta VALUES (old.bucket_id, removed.bytes, removed.objects, removed.versions);
     IF one -> 'delete' ? 'replication' THEN
         PERFORM confine_rename_marker(removed.version_id, made.version_id);

@@ -10,7 +10,7 @@ import hmac
 import re
 
 from objects.metadata.found import Question
-from objects.services import admission
+from objects.services import admission, logins
 from objects.store import Store
 from objstore_api.swift.request import ACCOUNT_PREFIX, Request
 from objstore_api.swift.response import Response
@@ -27,11 +27,13 @@ async def log_in(request: Request, store: Store) -> Response:
     headers, settings = request.headers, store.config.swift
     user = headers.get("x-auth-user") or headers.get("x-storage-user", "")
     secret = headers.get("x-auth-key") or headers.get("x-storage-pass", "")
-    caller = await find_caller(store, user.rpartition(":")[2])
-    if not hmac.compare_digest(secret.encode("latin-1"), caller.secret.encode()):
-        raise InvalidAccessKeyId()
-    act_as(request, caller, "REST-HEADER")
-    await admission.admit(store, request.who, None)
+    key_id = user.rpartition(":")[2]
+    async with logins.audited(store, "swift", key_id, request.peer):
+        caller = await find_caller(store, key_id)
+        if not hmac.compare_digest(secret.encode("latin-1"), caller.secret.encode()):
+            raise InvalidAccessKeyId()
+        act_as(request, caller, "REST-HEADER")
+        await admission.admit(store, request.who, None)
     now = int(clock.timestamp())
     expires = now + int(settings.token_ttl_s)
     if caller.expires_at is not None:

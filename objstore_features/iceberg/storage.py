@@ -8,7 +8,7 @@ from __future__ import annotations
 
 import asyncio
 from collections import OrderedDict
-from typing import NamedTuple
+from typing import Any, NamedTuple
 from uuid import UUID
 
 import orjson
@@ -62,7 +62,15 @@ async def load(store: Store, bucket: BucketView) -> Stored:
     return Stored(state, writer, own_version)
 
 
-async def save(store: Store, found: Found, read: Stored, state: State, *, has_grown: bool) -> None:
+async def save(
+    store: Store,
+    found: Found,
+    read: Stored,
+    state: State,
+    *,
+    has_grown: bool,
+    audit_detail: dict[str, Any] | None = None,
+) -> None:
     """Replace what was read, unless it or `found` is `Outdated`."""
     is_first = read.version is None
     draft = Draft(
@@ -75,7 +83,9 @@ async def save(store: Store, found: Found, read: Stored, state: State, *, has_gr
     content = await asyncio.to_thread(state.dumps, has_grown=has_grown)
     found.check = _refuse
     try:
-        await writing.put(store, found, f"{_START}{read.writer}{_END}", Whole(content), draft)
+        await writing.put(
+            store, found, f"{_START}{read.writer}{_END}", Whole(content), draft, audit_detail
+        )
     except (PreconditionFailed, NoSuchKey):
         raise Outdated from None
 

@@ -21,6 +21,7 @@ from objstore_core.base import clock
 from objstore_core.base.errors import (
     AccessDenied,
     AlreadyExists,
+    BucketInConflict,
     NoSuchNamespace,
     NoSuchTable,
     NoSuchView,
@@ -72,6 +73,8 @@ class Warehouse:
             raise AccessDenied()
         if bucket is None or not bucket.plan.is_warehouse:
             raise NoSuchWarehouse()
+        if bucket.plan.has_conflict:
+            raise BucketInConflict()
         return cls(store, who, found, bucket, caller, await storage.load(store, bucket))
 
     @property
@@ -138,6 +141,14 @@ async def audit_read(store: Store, who: Requester, found: Found, action: str, na
     await auditing.read(store, who, found, action, "/".join(name) or None)
 
 
+async def audit_denial(
+    store: Store, who: Requester, found: Found, error: StoreError, paths: list[str]
+) -> None:
+    """Record a refused request under each name that it concerns."""
+    for path in paths:
+        await auditing.denial(store, auditing.context_of(who), found.bucket, error, path)
+
+
 async def locate(store: Store, bucket: BucketView, path: str) -> str:
     """The key by which S3's rights decide about what a policy names so. It trusts its caller."""
     name = tuple(path.split("/"))
@@ -179,7 +190,11 @@ async def _save(warehouse: Warehouse) -> None:
     stored, removed, added = warehouse.stored, warehouse.removed, warehouse.added
     state = stored.state.changed(stored.writer, int(clock.timestamp() * 1000), removed, added)
     has_grown = len(added) > len(removed) or any(one.properties for one in added)
-    await storage.save(warehouse.store, warehouse.found, stored, state, has_grown=has_grown)
+    before, after = set(map(_path, removed)), set(map(_path, added))
+    detail = {"catalog": {"removed": sorted(before - after), "written": sorted(after)}}
+    await storage.save(
+        warehouse.store, warehouse.found, stored, state, has_grown=has_grown, audit_detail=detail
+    )
 
 
 async def _discard(warehouse: Warehouse) -> None:

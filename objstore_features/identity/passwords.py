@@ -8,7 +8,8 @@ from typing import TYPE_CHECKING
 from django.contrib.auth.models import User
 from django.utils.crypto import salted_hmac
 
-from objstore_core.base.errors import IDPCommunicationError, WrongDirectoryPassword
+from objstore_core.base.errors import IDPCommunicationError, StoreError, WrongDirectoryPassword
+from objstore_core.tenants import login_audit
 from objstore_core.tenants.iam.external import ExternalAccount, IdentitySource
 from objstore_features.identity import accounts, directory, sources, throttle
 from objstore_features.identity.people import Person
@@ -38,7 +39,13 @@ async def log_in(store: Store, name: str, password: str, address: str) -> Extern
         # The details are for operators, and not for someone who is not authenticated.
         log.warning("An LDAP log-in failed", extra={"why": error.message})
         raise IDPCommunicationError() from None
-    return await store.control(_conclude, source, person if is_right else None, names, address)
+    try:
+        return await store.control(_conclude, source, person if is_right else None, names, address)
+    except StoreError as error:
+        if error.status < 500:
+            known = names[0] if person else None
+            await store.control(login_audit.record, "ldap", known, None, address, is_accepted=False)
+        raise
 
 
 def _throttled_names(source: IdentitySource, person: Person | None, typed: str) -> list[str]:

@@ -6,7 +6,7 @@ import hashlib
 import json
 
 from objstore_core.django_helpers import statements
-from objstore_core.tenants import audit
+from objstore_core.tenants import audit, login_audit
 from objstore_core.tenants.models import Audit
 from objstore_site.declarations.source import Source
 
@@ -46,7 +46,11 @@ class History:
         entry = self._entries.last()
         if entry is None or entry.detail != {"digest": self.digest, "complete": True}:
             return False
-        return not Audit.objects.filter(id__gt=entry.id).exists()
+        return (
+            not Audit.objects.filter(id__gt=entry.id)
+            .exclude(action__in=login_audit.ACTIONS)
+            .exists()
+        )
 
     def record(self, *, complete: bool) -> None:
         """Call it in the transaction that applies the file."""

@@ -80,13 +80,26 @@ def test_a_code_deletes_versions_in_one_request(app, versions, s3, bucket):
     assert s3.get_bucket_versioning(Bucket=bucket)["MFADelete"] == "Enabled"
     assert s3.delete_object(Bucket=bucket, Key="k")["DeleteMarker"]
     assert error_of(s3.delete_object, Bucket=bucket, **first) == DENIED
-    assert len(s3.delete_objects(Bucket=bucket, Delete=others)["Errors"]) == 2
+    assert error_of(s3.delete_objects, Bucket=bucket, Delete=others) == DENIED
 
     s3.delete_object(Bucket=bucket, **first, MFA=header)
     assert error_of(s3.delete_objects, Bucket=bucket, Delete=others, MFA=header) == DENIED
     s3.delete_objects(Bucket=bucket, Delete=others, MFA=app.header())
 
     assert "Versions" not in s3.list_object_versions(Bucket=bucket)
+
+
+def test_a_missing_code_fails_all_of_a_request(versions, api, s3, bucket):
+    s3.put_object(Bucket=bucket, Key="plain")
+    mixed = {"Objects": [{"Key": "plain"}, versions[0]]}
+    assert error_of(s3.delete_objects, Bucket=bucket, Delete=mixed) == DENIED
+    items = [{"key": "plain"}, {"key": "k", "version_id": versions[0]["VersionId"]}]
+    batch = {"operation": "delete", "operations": [one | {"bucket": bucket} for one in items]}
+    assert [one["status"] for one in api.post("batch", batch).json()["results"]] == [
+        "aborted",
+        "failed",
+    ]
+    assert s3.list_objects_v2(Bucket=bucket)["KeyCount"] == 2
 
 
 def test_rest_and_the_dashboard_need_a_code_too(app, versions, api, s3, bucket):

@@ -14,9 +14,11 @@ from dataclasses import dataclass
 from functools import partial
 from typing import TypeVar
 
+from objects.access import mfa
 from objects.access.requester import Requester
 from objects.engine import renaming
 from objects.metadata.commits import Outcome, Row
+from objects.metadata.found import Question
 from objects.metadata.outcomes import refusal
 from objects.services import other_cells
 from objects.services.batches import batch_cells, overwrites
@@ -24,6 +26,7 @@ from objects.services.batches.batch_log import audit_denials, log_items
 from objects.services.batches.batch_plan import Item, Plan, plan
 from objects.store import Store
 from objects.values import wire
+from objects.values.client import MFA_HEADER
 from objstore_core.base.errors import (
     InvalidArgument,
     InvalidRequest,
@@ -32,6 +35,7 @@ from objstore_core.base.errors import (
     StoreError,
 )
 from objstore_core.base.io import progress
+from objstore_core.base.names import is_bucket_name
 
 log = logging.getLogger(__name__)
 
@@ -40,7 +44,7 @@ T = TypeVar("T")
 MAX_ITEMS = 1000
 MAX_CONCURRENCY = 100
 DEFAULT_CONCURRENCY = 10
-# `planned`: in a dry run. `aborted`: another item of an atomic batch failed.
+# `planned`: in a dry run. `aborted`: another item of an atomic batch failed, or lacks an MFA code.
 STATUSES = ("succeeded", "unchanged", "planned", "failed", "aborted")
 _ATTEMPTS = 5
 
@@ -90,6 +94,8 @@ async def run(
 
     if atomic and items:
         results = await _run_together(store, who, items, concurrency, dry_run)
+    elif any(refusals := await _mfa_refusals(store, who, items)):
+        results = _aborted(items, refusals)
     else:
         results = [
             Result(item, "failed", error=result) if isinstance(result, StoreError) else result
@@ -125,6 +131,26 @@ def _check_items(items: Sequence[Item]) -> None:
                 f"Item {index} changes a key that another item uses. Send separate batches.",
                 argument_name="operations",
             )
+
+
+async def _mfa_refusals(
+    store: Store, who: Requester, items: Sequence[Item]
+) -> list[StoreError | None]:
+    """Each item's error for a missing or wrong code, which stops all items as in DeleteObjects."""
+    names = [
+        item.bucket if item.operation == "delete" and item.version_id else "" for item in items
+    ]
+    errors: dict[str, StoreError] = {}
+    for name in filter(is_bucket_name, set(names)):
+        bucket = (await store.look(Question(None, name))).bucket
+        if bucket is None or not bucket.plan.has_mfa_delete or bucket.role:
+            continue
+        try:
+            await plan(store, who, items[names.index(name)])
+        except StoreError as error:
+            if mfa.is_missing(error) or (MFA_HEADER in who.client.headers and not who.mfa_device):
+                errors[name] = error
+    return [errors.get(name) for name in names]
 
 
 async def _run_together(

@@ -4,6 +4,7 @@ from __future__ import annotations
 
 from dataclasses import dataclass
 from datetime import datetime
+from functools import partial
 from uuid import UUID
 
 from objects.access.authorization import look_up
@@ -16,6 +17,7 @@ from objects.services.batches import batch, batch_cells
 from objects.services.batches.batch import Result
 from objects.services.batches.batch_log import log_listing
 from objects.services.batches.batch_plan import Item
+from objects.services.batches.undo_renames import find_pairs, run_paired
 from objects.services.listings import history
 from objects.store import Store
 from objects.values import wire
@@ -144,7 +146,13 @@ async def run_page(
             case [_, _, "lost"]:
                 error = NoSuchVersion("The version of that time has been permanently deleted.")
                 results.append(Result(work.item(key, newest), "failed", error=error))
-    results += await batch.run(store, who, items, concurrency=concurrency, dry_run=dry_run)
+    run = partial(batch.run, store, who, concurrency=concurrency, dry_run=dry_run)
+    if work.at and (
+        pairs := await find_pairs(store, bucket, work.prefix, work.at, items, before_seq)
+    ):
+        results += await run_paired(run, items, pairs)
+    else:
+        results += await run(items)
     results.sort(key=lambda result: result.item.key)
     return Page(results, rows[limit - 1][0] if len(rows) > limit else None)
 

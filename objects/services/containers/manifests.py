@@ -12,7 +12,7 @@ from uuid import UUID
 
 import msgspec
 
-from objects.access import authorization
+from objects.access import auditing, authorization
 from objects.access.absence import authorize_existing
 from objects.access.parameters import NO_PARAMETERS, Parameters
 from objects.access.requester import Requester
@@ -141,15 +141,21 @@ async def check_dynamic(
     except NoSuchBucket:
         return  # clients may write the manifest first
     found = await authorization.find(store, who, name)
-    if not (
-        authorization.allows(found, who, "ListObjects", None, Parameters(prefix=prefix))
-        and authorization.allows(found, who, "GetObject", prefix, NO_PARAMETERS)
-        and all(
-            authorization.allows(found, who, "GetObject", one.place[1], NO_PARAMETERS)
-            for one in await segments.list_dynamic(store, who, target.bucket.tenant_id, header)
+
+    async def refuse(operation: str, denied: str) -> None:
+        error = AccessDenied("Writing a manifest needs the right to list and read its segments.")
+        await auditing.denial(
+            store, auditing.context_of(who), found.bucket, error, denied, operation
         )
-    ):
-        raise AccessDenied("Writing a manifest needs the right to list and read its segments.")
+        raise error
+
+    if not authorization.allows(found, who, "ListObjects", None, Parameters(prefix=prefix)):
+        await refuse("ListObjects", prefix)
+    if not authorization.allows(found, who, "GetObject", prefix, NO_PARAMETERS):
+        await refuse("GetObject", prefix)
+    for one in await segments.list_dynamic(store, who, target.bucket.tenant_id, header):
+        if not authorization.allows(found, who, "GetObject", one.place[1], NO_PARAMETERS):
+            await refuse("GetObject", one.place[1])
 
 
 def problems_of(error: StoreError) -> list[tuple[str, StoreError | str]]:

@@ -4,7 +4,7 @@ from __future__ import annotations
 
 from collections.abc import Mapping
 
-from objects.access import auditing, authorization
+from objects.access import auditing, authorization, rewrites
 from objects.access.parameters import NO_PARAMETERS, Parameters
 from objects.access.requester import Requester
 from objects.engine.copying import PlannedCopy
@@ -57,7 +57,7 @@ async def replace_metadata(
         version = _live(found)
         draft = Draft(headers=headers) if version is None else _updated(found, version, headers)
         draft.metadata = metadata
-        _require(found, who, "PutObject", key, Parameters.of_draft(draft))
+        _require(found, who, "PutObject", key, rewrites.parameters_of(found.bucket, draft))
         if version is None:
             raise NoSuchKey(key=key)
         await authorization.count_against_bucket(store, who, found)

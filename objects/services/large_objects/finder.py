@@ -6,7 +6,7 @@ from contextlib import suppress
 from uuid import UUID
 
 from buckets.directory import COPIES
-from objects.access import authorization
+from objects.access import auditing, authorization
 from objects.access.absence import Existing, authorize_existing, existing
 from objects.access.parameters import Parameters
 from objects.access.requester import Requester
@@ -77,7 +77,7 @@ class SegmentFinder:
         etag = segment.hash + (ETAG_SUFFIX if segment.sub_slo else "")
         if row := await store.lanes.fetch_one(MISC, _EARLIER, (bucket.id, key, etag)):
             parameters = Parameters(version_id=wire.shown(row[0], is_null=row[1]))
-            with suppress(AccessDenied, NoSuchVersion):
+            with suppress(AccessDenied, NoSuchVersion), auditing.probing():
                 earlier = await authorize_existing(
                     store, self.who, "GetObject", bucket.name, key, parameters
                 )

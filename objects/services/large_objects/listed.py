@@ -7,6 +7,7 @@ from datetime import datetime
 from typing import Any
 
 from buckets.values import BucketView
+from objects.access import auditing
 from objects.access.requester import Requester
 from objects.services.large_objects import segments
 from objects.store import Store
@@ -60,7 +61,7 @@ async def show_assembled(
             etag, size = summary.etag + ETAG_SUFFIX, summary.size
         elif DYNAMIC in headers and budget > 0:
             # The requester cannot read such an object either.
-            with suppress(AccessDenied, CellUnavailable, NoSuchBucket):
+            with suppress(AccessDenied, CellUnavailable, NoSuchBucket), auditing.probing():
                 try:
                     listed = await segments.list_dynamic(
                         store, who, bucket.tenant_id, headers[DYNAMIC]

@@ -5,6 +5,7 @@ from __future__ import annotations
 import asyncio
 from collections.abc import Sequence
 from dataclasses import dataclass
+from functools import partial
 
 from objects.access import auditing, authorization, mfa
 from objects.access.parameters import Parameters
@@ -68,12 +69,22 @@ async def delete(
 async def delete_many(
     store: Store, who: Requester, bucket: str, entries: Sequence[Entry]
 ) -> list[Deleted | StoreError]:
-    """Authorize and delete each entry by itself; one outcome per entry, in order."""
+    """Authorize and delete each entry by itself; one outcome per entry, in order.
+
+    As at AWS, nothing is deleted if one entry lacks the code that MFA Delete requires.
+    """
     found = await authorization.find(store, who, bucket)
     if found.bucket is None:
         raise NoSuchBucket(bucket_name=bucket)
     await mfa.verify(store, who)
     checked = [_authorized(found, who, entry) for entry in entries]
+    for refused in checked:
+        if isinstance(refused, StoreError) and mfa.is_missing(refused):
+            record = partial(
+                auditing.denial, store, auditing.context_of(who), found.bucket, refused
+            )
+            await asyncio.gather(*map(record, {entry.key for entry in entries}))
+            raise refused
     if any(isinstance(one, Parameters) for one in checked):
         await authorization.count_against_bucket(store, who, found)
 

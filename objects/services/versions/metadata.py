@@ -5,7 +5,7 @@ from __future__ import annotations
 from collections.abc import Mapping
 from dataclasses import dataclass
 
-from objects.access import authorization
+from objects.access import authorization, rewrites
 from objects.access.absence import authorize_existing
 from objects.access.parameters import Parameters
 from objects.access.requester import Requester
@@ -56,7 +56,7 @@ async def put(store: Store, who: Requester, bucket: str, key: str, wanted: Metad
         version = selected.version
         draft = _draft(version, wanted)
         target = await authorization.authorize(
-            store, who, "PutObject", bucket, key, Parameters.of_draft(draft)
+            store, who, "PutObject", bucket, key, rewrites.parameters_of(selected.bucket, draft)
         )
         if str(version.id) != wanted.revision:
             raise PreconditionFailed("The object was overwritten after its metadata was read.")

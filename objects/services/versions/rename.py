@@ -11,7 +11,7 @@ from hashlib import sha256
 import orjson
 
 from buckets.values import BucketView
-from objects.access import authorization, renames, screening
+from objects.access import auditing, authorization, renames, screening
 from objects.access.ownership import foreign_owner
 from objects.access.parameters import Parameters
 from objects.access.requester import Requester
@@ -68,27 +68,28 @@ async def rename(
     check_key(key)
     if key == source_key:
         raise InvalidRequest("The source and the destination of a rename must differ.")
-    async for target, view in _attempts(store, who, bucket):
-        screening.screen(target, who, "RenameObject", key)
-        found = await authorization.look_up(store, who.credential, bucket, source_key)
-        replaced = None
-        if destination != ALWAYS:
-            replaced = await store.look(Question(None, bucket, key, wants_version=True))
-        # After the look-ups, which may already show what the first request did.
-        token = _token(target, client_token, source_key, key, source, destination)
-        if token and (earlier := await renaming.earlier_result(store, token)):
-            return earlier
-        planned = await _plan(store, who, target, found, key, source, destination)
-        if replaced is not None:
-            planned.put.conditions = _pin(replaced, destination).as_json()
-        await authorization.count_against_bucket(store, who, target)
-        await _retain_segments(store, who, view, found)
-        outcome, _ = await renaming.commit(store, [planned], token=token)
-        if outcome.outcome == "done":
-            _log(store, who, target, "SOURCE", source_key)
-            return renaming.result(view, planned)
-        if outcome.outcome not in {*renaming.STALE, "precondition"}:
-            raise refusal(outcome, planned.put)
+    async with auditing.renaming(store, who, bucket, source_key, key):
+        async for target, view in _attempts(store, who, bucket):
+            screening.screen(target, who, "RenameObject", key)
+            found = await authorization.look_up(store, who.credential, bucket, source_key)
+            replaced = None
+            if destination != ALWAYS:
+                replaced = await store.look(Question(None, bucket, key, wants_version=True))
+            # After the look-ups, which may already show what the first request did.
+            token = _token(target, client_token, source_key, key, source, destination)
+            if token and (earlier := await renaming.earlier_result(store, token)):
+                return earlier
+            planned = await _plan(store, who, target, found, key, source, destination)
+            if replaced is not None:
+                planned.put.conditions = _pin(replaced, destination).as_json()
+            await authorization.count_against_bucket(store, who, target)
+            await _retain_segments(store, who, view, found)
+            outcome, _ = await renaming.commit(store, [planned], token=token)
+            if outcome.outcome == "done":
+                _log(store, who, target, "SOURCE", source_key)
+                return renaming.result(view, planned)
+            if outcome.outcome not in {*renaming.STALE, "precondition"}:
+                raise refusal(outcome, planned.put)
     raise SlowDown("The object kept changing during the rename. Try again.")
 
 
@@ -110,9 +111,10 @@ async def rename_prefix(
     destination = ALWAYS if overwrite else NO_OVERWRITE
     async for target, view in _attempts(store, who, bucket):
         # The result reveals whether these folders have objects.
-        for listed in [source_prefix] if overwrite else [source_prefix, prefix]:
-            listing = Parameters(prefix=listed)
-            authorization.require_operation(target, who, "ListObjects", None, listing)
+        async with auditing.renaming(store, who, bucket, source_prefix, prefix):
+            for listed in [source_prefix] if overwrite else [source_prefix, prefix]:
+                listing = Parameters(prefix=listed)
+                authorization.require_operation(target, who, "ListObjects", None, listing)
         await authorization.count_against_bucket(store, who, target)
         sources = await _find_folder(store, who, view, source_prefix)
         if any(one.version is None or one.version.is_marker for one in sources.values()):
@@ -120,7 +122,8 @@ async def rename_prefix(
         plans = []
         for source_key, found in sources.items():
             check_key(key := prefix + source_key.removeprefix(source_prefix))
-            plans.append(await _plan(store, who, target, found, key, ALWAYS, destination))
+            async with auditing.renaming(store, who, bucket, source_key, key):
+                plans.append(await _plan(store, who, target, found, key, ALWAYS, destination))
         for found in sources.values():
             await _retain_segments(store, who, view, found)
         outcome, place = await renaming.commit(

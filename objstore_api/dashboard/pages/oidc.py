@@ -25,7 +25,7 @@ from objstore_api.dashboard.router import page
 from objstore_core.base import clock
 from objstore_core.base.config import config
 from objstore_core.base.errors import AccessDenied, StoreError
-from objstore_core.tenants import second_factor
+from objstore_core.tenants import login_audit, second_factor
 from objstore_core.tenants.iam import linked_logins
 from objstore_core.tenants.models import ConsoleAccount, SecondFactor
 
@@ -69,6 +69,9 @@ class OidcView(View):
         try:
             return super().dispatch(request, *args, **kwargs)
         except StoreError as error:
+            if error.status < 500:
+                address = request.META.get("REMOTE_ADDR", "")
+                login_audit.record("oidc", None, None, address, is_accepted=False)
             return self.show(error.status, problem=error.message)
 
     def show(self, status: int, **context: Any) -> HttpResponse:

@@ -5,6 +5,7 @@ from __future__ import annotations
 import asyncio
 import re
 from dataclasses import replace
+from typing import Any
 from urllib.parse import parse_qsl, unquote_plus
 
 from objects.access.requester import Requester
@@ -15,15 +16,17 @@ from objstore_api.s3.iceberg import authentication, entry
 from objstore_api.s3.iceberg.handlers import ROUTES, Route
 from objstore_api.s3.iceberg.request import MAX_BODY_BYTES, Request, namespace_of, parse_body
 from objstore_api.s3.wire import Call, Reply
-from objstore_core.base.errors import MethodNotAllowed, NoSuchWarehouse, NotAcceptable
+from objstore_core.base.errors import AccessDenied, MethodNotAllowed, NoSuchWarehouse, NotAcceptable
 from objstore_core.base.io.streams import SMALL, read_all
 from objstore_core.base.names import is_bucket_name
-from objstore_features.iceberg.warehouse import audit_read
+from objstore_features.iceberg.warehouse import audit_denial, audit_read
 
 _PATTERNS = [
     (re.compile("/_iceberg" + re.sub(r"\{\w+\}", "([^/]+)", route.path) + "/?"), route)
     for route in ROUTES
 ]
+# Denial records for one request.
+_MAX_SUBJECTS = 100
 
 
 async def serve(call: Call, store: Store) -> Reply:
@@ -47,7 +50,13 @@ async def serve(call: Call, store: Store) -> Reply:
     await admission.admit(store, who, bucket)
     name = (*namespace_of(parts[0]), *parts[1:]) if parts else ()
     document = await asyncio.to_thread(parse_body, body) if body else {}
-    result = await route.handler(Request(call, (store, who, bucket), route.kind, name, document))
+    try:
+        result = await route.handler(
+            Request(call, (store, who, bucket), route.kind, name, document)
+        )
+    except AccessDenied as error:
+        await audit_denial(store, who, call.found, error, _subjects(name, document))
+        raise
     if call.method in ("GET", "HEAD"):
         await audit_read(store, who, call.found, call.operation.name, name)
     return Reply(204) if result is None or call.method == "HEAD" else entry.json_reply(result)
@@ -64,3 +73,22 @@ def _match(call: Call) -> tuple[Route, list[str]]:
     if is_known:
         raise MethodNotAllowed()
     raise NotAcceptable("The catalog does not support this endpoint. /v1/config lists its own.")
+
+
+def _subjects(name: tuple[str, ...], document: dict[str, Any]) -> list[str]:
+    """The tables, views or namespaces that a request names in its path and its body."""
+    match document:
+        case {"source": source, "destination": destination} if not name:
+            identifiers = [source, destination]
+        case {"table-changes": list(changes)} if not name:
+            identifiers = [one.get("identifier") for one in changes if isinstance(one, dict)]
+        case _:
+            identifiers = [document | {"namespace": name} if name else document]
+    paths = []
+    for identifier in identifiers[:_MAX_SUBJECTS]:
+        match identifier:
+            case {"namespace": [*levels], "name": str(last)}:
+                paths.append([*levels, last])
+            case {"namespace": [*levels]}:
+                paths.append(levels)
+    return ["/".join(map(str, path)) for path in paths]

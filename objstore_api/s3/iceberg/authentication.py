@@ -12,6 +12,7 @@ from typing import Any
 from urllib.parse import parse_qsl, unquote_plus
 
 from objects.metadata.found import Question
+from objects.services import logins
 from objects.store import Store
 from objstore_api.s3.query import authentication as signatures
 from objstore_api.s3.wire import Call
@@ -76,12 +77,13 @@ async def _by_secret(call: Call, store: Store, body: bytes) -> Caller:
             key, _, secret = base64.b64decode(basic).decode().partition(":")
         except ValueError:
             raise NotAuthorized() from None
-    caller = await _find(store, key)
-    # Clients differ in whether they escape the secret, in the form and in the header.
-    for spelling in (secret, unquote_plus(secret), secret.replace(" ", "+")):
-        if hmac.compare_digest(spelling.encode(), caller.secret.encode()):
-            return caller
-    raise _wrong_key()
+    async with logins.audited(store, "iceberg", key, call.peer):
+        caller = await _find(store, key)
+        # Clients differ in whether they escape the secret, in the form and in the header.
+        for spelling in (secret, unquote_plus(secret), secret.replace(" ", "+")):
+            if hmac.compare_digest(spelling.encode(), caller.secret.encode()):
+                return signatures.usable(caller)
+        raise _wrong_key()
 
 
 async def _find(store: Store, key: str) -> Caller:

@@ -11,6 +11,7 @@ from typing import Any
 from django.db import transaction
 
 from objects.access import mfa
+from objects.services.logins import audited_token
 from objects.store import Store
 from objstore_api.s3.query import iam, iam_absent, iam_policies, sts, wire
 from objstore_api.s3.query.authentication import authenticate, usable
@@ -82,8 +83,11 @@ async def serve(call: Call, store: Store) -> Reply:
         logins = importlib.import_module("objstore_api.s3.query.logins")
         result = await logins.serve(store, parameters, call.peer)
     elif action == _WEB_IDENTITY:
-        claims = await _verify(parameters["WebIdentityToken"])
-        result = await store.control(sts.assume_role_with_web_identity, claims, parameters, keys)
+        async with audited_token(store, call.peer):
+            claims = await _verify(parameters["WebIdentityToken"])
+            result = await store.control(
+                sts.assume_role_with_web_identity, claims, parameters, keys
+            )
     else:
         caller = await authenticated(call, store, service, body)
         if parameters.keys() & _MFA:

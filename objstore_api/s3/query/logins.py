@@ -2,6 +2,7 @@
 
 from __future__ import annotations
 
+from objects.services.logins import audited_token
 from objects.store import Store
 from objstore_api.s3.query import sts
 from objstore_api.s3.query.wire import Parameters, Result
@@ -21,7 +22,8 @@ async def serve(store: Store, given: Parameters, address: str) -> Result:
             account = await passwords.log_in(store, name, password, address)
         else:
             token, access_token = given[token_name], given.get("WebIdentityAccessToken")
-            account = await web_identities.log_in(store, token, access_token)
+            async with audited_token(store, address):
+                account = await web_identities.log_in(store, token, access_token)
             subject = account.subject
     except StoreError:
         metrics.auth_failure.add()

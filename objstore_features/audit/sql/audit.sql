@@ -89,6 +89,7 @@ DECLARE
     the_trail uuid;
     bodies text[];
     share float8;
+    detail jsonb := coalesce(nullif(current_setting('objstore.audit_detail', true), ''), '{}');
 BEGIN
     FOR it IN
         WITH changed AS (
@@ -114,7 +115,8 @@ BEGIN
         SELECT array_agg(CASE WHEN kind = 'configuration'
                    THEN audit_body('setting', concat(body ->> 'table', '.', body ->> 'operation'), NULL,
                                    audit_columns(body -> 'row'), context)
-                   ELSE audit_body('change', kind, key, audit_columns(body || coalesce(body -> 'set', '{}')), context)
+                   ELSE audit_body('change', kind, key, audit_columns(body || coalesce(body -> 'set', '{}'))
+                                   || coalesce(body -> 'audit_detail', detail), context)
                END ORDER BY id),
                min(1) FILTER (WHERE kind <> 'configuration' AND context ->> 4 <> 'job')
           INTO bodies, share FROM added

@@ -1,10 +1,16 @@
 """Versions, and a bucket at an earlier time."""
 
+from datetime import UTC, datetime
+
 import pytest
 
 from buckets import control
+from objects.access.requester import Requester
 from objects.models import Version
+from objects.services.batches.batch_prefix import PrefixOperation, run_page
 from objects.services.listings import history
+from objects.values.client import ClientInfo
+from objstore_core.base.io import bridge
 from tests.support.in_process.objects import all_keys, allow, backdate, contents, put
 from workers.runtime.runner import run_job
 
@@ -124,3 +130,32 @@ def test_an_older_version_does_not_stand_in_for_a_deleted_one(api, versioned):
 
     (row,) = restore_prefix(api, versioned, dry_run=True)["results"]
     assert row["error"]["code"] == "NoSuchVersion"
+
+
+@pytest.mark.parametrize(
+    ("old", "new", "limit", "denied"),
+    [
+        ("a", "z", 10, "PutObject"),
+        ("a", "z", 10, "DeleteObject"),
+        ("a", "z", 1, "PutObject"),
+        ("z", "a", 1, "PutObject"),
+    ],
+)
+def test_a_restore_undoes_both_halves_of_a_rename_or_neither(
+    site, api, versioned, old, new, limit, denied
+):
+    def restore_as(user):
+        who, after = Requester(user.key.access_key, ClientInfo()), ""
+        work = PrefixOperation("restore", versioned, "", at=datetime(2001, 6, 1, tzinfo=UTC))
+        while after is not None:
+            after = bridge.run(
+                run_page(site.store, who, work, dry_run=False, after=after, limit=limit)
+            ).next
+        return list(contents(api, versioned))
+
+    put(api, versioned, old, "content")
+    backdate(versioned, 2001)
+    api.post(f"buckets/{versioned}/rename", {"key": old, "dest_key": new}, expect=200)
+    limited = api.new_user({"Effect": "Allow", "NotAction": f"s3:{denied}", "Resource": "*"})
+    assert restore_as(limited) == [new]
+    assert restore_as(api) == [old]

@@ -11,6 +11,7 @@ from django.urls import reverse
 from django.utils.http import urlencode
 
 from buckets.models import Bucket
+from objects.services.denials import probing
 from objects.values.client import MFA_HEADER
 from objstore_api.dashboard.tabs import Tab, tab_rows
 from objstore_api.dashboard.views import PageView
@@ -106,7 +107,8 @@ class BucketPage(PageView):
     def if_allowed(self, path: str, **query: Any) -> Any:
         """A resource below the bucket that the page can do without; None if it is denied."""
         try:
-            return self.api.get(f"{self.resource}/{path}", **query)
+            with probing():
+                return self.api.get(f"{self.resource}/{path}", **query)
         except (AccessDenied, AccountProblem):
             return None
         except AuditUnavailable:

@@ -5,6 +5,7 @@ from __future__ import annotations
 from collections.abc import Iterator
 from dataclasses import dataclass, field
 
+from objects.services.denials import probing
 from objstore_api.dashboard.pages.buckets.folders import find_object, objects_below
 from objstore_api.rest.configuration import Json
 from objstore_api.rest.in_process import Api
@@ -43,17 +44,20 @@ def find_conflicts(api: Api, transfer: Transfer, keys: list[str], folders: list[
     """Compare the selection with its destination, as far as the user may list that."""
     conflicts, budget = Conflicts(), MAX_COMPARED_OBJECTS
     try:
-        rows = (find_object(api, transfer.dest_bucket, transfer.destination(key)) for key in keys)
-        conflicts.objects += filter(None, rows)
-        for folder in folders:
-            for step, taken in enumerate(_compare(api, transfer, folder)):
-                if step == 0:
-                    conflicts.folders.append(transfer.destination(folder))
-                if (budget := budget - 1) < 0:
-                    conflicts.is_complete = False
-                    break
-                if taken is not None:
-                    conflicts.objects.append(taken)
+        with probing():
+            rows = (
+                find_object(api, transfer.dest_bucket, transfer.destination(key)) for key in keys
+            )
+            conflicts.objects += filter(None, rows)
+            for folder in folders:
+                for step, taken in enumerate(_compare(api, transfer, folder)):
+                    if step == 0:
+                        conflicts.folders.append(transfer.destination(folder))
+                    if (budget := budget - 1) < 0:
+                        conflicts.is_complete = False
+                        break
+                    if taken is not None:
+                        conflicts.objects.append(taken)
     except AccessDenied:
         conflicts.is_complete = False
     return conflicts

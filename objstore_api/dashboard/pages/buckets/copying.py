@@ -10,6 +10,7 @@ from django import forms
 from django.contrib import messages
 from django.http import HttpRequest, HttpResponse
 
+from objects.services.denials import probing
 from objects.values.swift_headers import ETAG_SUFFIX
 from objstore_api.dashboard.pages.buckets.base import folder_of
 from objstore_api.dashboard.pages.buckets.conflicts import Conflicts, Transfer, find_conflicts
@@ -148,7 +149,7 @@ class CopyView(SelectionPage):
 
     def _question(self, operation: str, transfer: Transfer, conflicts: Conflicts) -> Json:
         is_versioned = None
-        with suppress(AccessDenied):
+        with suppress(AccessDenied), probing():
             is_versioned = self.api.get(f"buckets/{transfer.dest_bucket}/versioning")["enabled"]
         return {
             "operation": operation,

@@ -8,6 +8,7 @@ from urllib.parse import quote
 
 from django.http import HttpRequest, HttpResponse
 
+from objects.services.denials import probing
 from objstore_api.dashboard.pages.buckets.folders import find_object, objects_below, pages
 from objstore_api.dashboard.pages.buckets.selection import (
     UNDO_SESSION_KEY,
@@ -64,7 +65,8 @@ class DeleteView(SelectionPage):
             budget = max(budget - len(rows), 0)
         for key in self.selected("key"):
             try:
-                row = find_object(self.api, self.bucket, key)
+                with probing():
+                    row = find_object(self.api, self.bucket, key)
             except AccessDenied:
                 row = {"key": key, "size": None}
             if row is not None:

@@ -10,6 +10,7 @@ from typing import ClassVar
 from django import forms
 from django.http import HttpRequest, HttpResponse
 
+from objects.services.denials import probing
 from objstore_api.dashboard.pages.buckets.base import BucketPage
 from objstore_api.dashboard.templatetags.ui import size
 from objstore_api.dashboard.views import errors_into
@@ -111,7 +112,7 @@ class SettingsPage(BucketPage):
     def overview(self, refused: SettingsForm | None = None) -> HttpResponse:
         cards = []
         for kind in self.cards:
-            with suppress(AccessDenied):
+            with suppress(AccessDenied), probing():
                 cards.append(
                     refused if isinstance(refused, kind) else self.form(kind, *self.load(kind.part))
                 )

@@ -2,6 +2,7 @@
 
 from __future__ import annotations
 
+from objects.services.denials import probing
 from objstore_api.dashboard.pages.buckets.base import BucketPage
 from objstore_api.rest.configuration import Json
 from objstore_core.base.errors import AccessDenied, AccountProblem
@@ -20,8 +21,9 @@ def forecast(view: BucketPage, proposal: Json) -> Json | None:
     """The context of `forecast.html`, or None if the user may not list the versions."""
     path = f"{view.resource}/lifecycle/dry-run"
     try:
-        now = view.api.post(path, proposal)
-        later = view.api.post(path, proposal | {"eventually": True})
+        with probing():
+            now = view.api.post(path, proposal)
+            later = view.api.post(path, proposal | {"eventually": True})
     except (AccessDenied, AccountProblem):
         return None
     lines: dict[str, Json] = {}

@@ -10,6 +10,7 @@ from django.http import HttpRequest, HttpResponse
 from django.utils import timezone
 
 from buckets.configuration.object_lock import COMPLIANCE
+from objects.services.denials import probing
 from objects.values.lock_state import BYPASS, future_date
 from objstore_api.dashboard.form_fields import require_typed
 from objstore_api.dashboard.pages.buckets.base import BucketPage
@@ -72,7 +73,8 @@ class LockObjectView(BucketPage):
     def _current_version(self) -> str | None:
         """The confirmation names it, so that a later upload is not locked in its place."""
         try:
-            head = self.api.send("HEAD", f"{self.resource}/objects/{self.key}")
+            with probing():
+                head = self.api.send("HEAD", f"{self.resource}/objects/{self.key}")
         except (AccessDenied, InvalidRequest):
             listed = self.if_allowed("versions", key=self.key, limit=1)
             return listed["results"][0]["version_id"] if listed and listed["results"] else None

@@ -10,6 +10,7 @@ from django import forms
 
 from buckets.access_levels import ARCHIVE, DEEP_ARCHIVE
 from buckets.configuration.intelligent_tiering import MAX_DAYS, MIN_DAYS
+from objects.services.denials import probing
 from objstore_api.dashboard.pages.buckets.editing import (
     RulesPage,
     SettingsForm,
@@ -63,7 +64,7 @@ class BucketTieringView(RulesPage):
         digest = digest_of(rule)
         if self.request.POST.get("previewed") != digest:
             # Someone who may not list the bucket saves without a preview.
-            with suppress(AccessDenied):
+            with suppress(AccessDenied), probing():
                 path = f"{self.resource}/intelligent-tiering/preview"
                 return {"preview": self.api.post(path, {"rules": [rule]}), "digest": digest}
         return {}
