@@ -4,7 +4,8 @@ from __future__ import annotations
 
 import asyncio
 import logging
-from collections.abc import Awaitable, Coroutine
+from collections.abc import Awaitable, Callable, Coroutine
+from functools import partial
 from time import monotonic
 from typing import TYPE_CHECKING, Any
 
@@ -17,6 +18,7 @@ from objstore_api.sftp.logins import Login
 from objstore_api.sftp.session import Session
 from objstore_core.base.errors import StoreError, TooManyLoginFailures
 from objstore_core.base.observability import metrics
+from objstore_core.tenants import login_audit
 
 if TYPE_CHECKING:
     from objstore_api.sftp.server import Server
@@ -32,6 +34,7 @@ class Connection(asyncssh.SSHServer):
         # Of the latest attempt. A public key's signature is checked only after this is set.
         self._candidate: Login | None = None
         self._attempts = 0
+        self._has_unrecorded_attempt = False
         self._client: Client | None = None
         self._sessions: set[Session] = set()
         self._used_at = monotonic()
@@ -57,6 +60,8 @@ class Connection(asyncssh.SSHServer):
         self._has_room.set()
         if self._client is not None:
             self._server.logins.give_back(self._client.login.caller.user_id, 1)
+        elif self._has_unrecorded_attempt:
+            self._audit(self._candidate, is_accepted=False)
         self._client = self._candidate = None
 
     def public_key_auth_supported(self) -> bool:
@@ -66,11 +71,18 @@ class Connection(asyncssh.SSHServer):
         return not self._server.settings.keys_only
 
     async def validate_public_key(self, username: str, key: asyncssh.SSHKey) -> bool:
+        # Clients offer each key that they have, so only giving up counts as a refusal.
+        self._has_unrecorded_attempt = True
         return await self._try(self._server.authenticator.by_key(username, key.get_fingerprint()))
 
     async def validate_password(self, username: str, password: str) -> bool:
         attempt = self._server.authenticator.by_password(username, password, self._peer)
-        return await self._try(attempt)
+        if await self._try(attempt):
+            return True
+        self._has_unrecorded_attempt = False
+        key_id = username.removesuffix("=svc")
+        self._record(partial(login_audit.record_key, "sftp", key_id, self._peer, is_accepted=False))
+        return False
 
     def auth_completed(self) -> None:
         server, login = self._server, self._candidate
@@ -84,6 +96,7 @@ class Connection(asyncssh.SSHServer):
             self._client = Client(
                 server.store, server.reporter, server.memory, server.stalls, login, info
             )
+            self._audit(login, is_accepted=True)
             metrics.sftp_logins.add(("accepted",))
             log.info("SFTP log-in", extra={"access_key": login.caller.key_id, "peer": self._peer})
 
@@ -127,6 +140,25 @@ class Connection(asyncssh.SSHServer):
         if number == self._attempts:
             self._candidate = login
         return number == self._attempts
+
+    def _audit(self, login: Login | None, *, is_accepted: bool) -> None:
+        name, tenant_id = (login.caller.key_id, login.caller.tenant_id) if login else (None, None)
+        self._record(
+            partial(
+                login_audit.record, "sftp", name, tenant_id, self._peer, is_accepted=is_accepted
+            )
+        )
+
+    def _record(self, write: Callable[[], None]) -> None:
+        async def run() -> None:
+            try:
+                await self._server.store.control(write)
+            except StoreError as error:
+                log.warning("A log-in cannot be recorded", extra={"why": error.message})
+
+        task = asyncio.create_task(run())
+        self._server.sessions.add(task)  # a stop waits for these
+        task.add_done_callback(self._server.sessions.discard)
 
     def _start(self, session: Session, work: Coroutine[None, None, None]) -> None:
         def forget(task: asyncio.Task[None]) -> None:

@@ -4,6 +4,7 @@ from __future__ import annotations
 
 from collections import deque
 from collections.abc import Awaitable, Callable
+from contextlib import suppress
 from itertools import count
 
 from objects.services.files import changes, entries
@@ -71,13 +72,17 @@ class Handlers:
         return await handler(packet) or wire.OK
 
     async def abandon(self) -> None:
-        """At the end of the session. A file that the client has not closed is not stored."""
+        """At the end of the session. A file that the client has not closed is no object."""
         while self.open:
-            await self.open.popitem()[1].close()
+            _, file = self.open.popitem()
+            await (file.close(is_interrupted=True) if isinstance(file, Upload) else file.close())
 
     async def _open(self, packet: Packet) -> Reply:
         place, mode, given = self._place(packet), Mode(packet.number() & 63), packet.attributes()
         if mode & (Mode.WRITE | Mode.APPEND | Mode.CREATE | Mode.TRUNCATE):
+            if self._upload_at(place) and (Mode.TRUNCATE not in mode or Mode.EXCLUSIVE in mode):
+                raise InvalidRequest(f"{place.path} is already open for writing. Close it first.")
+            self._require_free_handle()
             upload = await Upload.open(self._client, place, mode)
             upload.set(Attributes(modified_s=given.modified_s))
             return self._add(upload)
@@ -129,14 +134,14 @@ class Handlers:
     async def _setstat(self, packet: Packet) -> None:
         place, given = self._place(packet), packet.attributes()
         if upload := self._upload_at(place):
-            upload.set(given)
+            await upload.change(given)
         else:
             await self._set(place, given)
 
     async def _fsetstat(self, packet: Packet) -> None:
         file, given = self._file(packet.string()), packet.attributes()
         if isinstance(file, Upload):
-            file.set(given)
+            await file.change(given)
         else:
             await self._set(file.place, given)
 
@@ -196,12 +201,13 @@ class Handlers:
             return Entry()
         if upload := self._upload_at(place):
             return upload.entry
-        try:
+        if not place.names_folder:
             return await self._client.call(entries.stat, place)
-        except AccessDenied:
-            if not place.names_folder:
-                raise
-            # This reveals nothing, and lets those who may only write `put file folder/`.
+        try:
+            return await self._client.call(entries.stat_folder, place)
+        except OperationNotImplemented:  # the bucket's cell runs 0.4.0
+            with suppress(AccessDenied):
+                return await self._client.call(entries.stat, place)
             return Entry()
 
     async def _set(self, place: Place, given: Attributes) -> None:
@@ -227,7 +233,7 @@ class Handlers:
         return place
 
     def _upload_at(self, place: Place) -> Upload | None:
-        uploads = (file for file in self.open.values() if isinstance(file, Upload))
+        uploads = (file for file in reversed(self.open.values()) if isinstance(file, Upload))
         return next((upload for upload in uploads if upload.place == place), None)
 
     def _file(self, handle: bytes) -> OpenFile:
@@ -235,9 +241,12 @@ class Handlers:
             raise InvalidRequest("The file is not open.")
         return self.open[handle]
 
-    def _add(self, file: OpenFile) -> Reply:
+    def _require_free_handle(self) -> None:
         if len(self.open) >= MAX_HANDLES:
             raise InvalidRequest(f"A session can have {MAX_HANDLES} open files and folders.")
+
+    def _add(self, file: OpenFile) -> Reply:
+        self._require_free_handle()
         handle = b"%d" % next(self._numbers)
         self.open[handle] = file
         return Kind.HANDLE, [wire.string(handle)]

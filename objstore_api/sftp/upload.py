@@ -1,18 +1,26 @@
-"""A file that is open for writing. It becomes an object only if every write succeeded."""
+"""A file that is open for writing. It becomes an object only if every write succeeded.
+
+sshfs ignores the answer to a close, so whatever can be known earlier fails the open or a write.
+"""
 
 from __future__ import annotations
 
-import asyncio
-from collections import deque
-from contextlib import suppress
+from bisect import bisect_left, insort
+from operator import itemgetter
+from typing import Any
 
-from objects.services.files import uploads
+from objects.services.files import changes, uploads
 from objects.services.files.changes import EXISTS
 from objects.services.files.entries import REPLACED, Entry
-from objects.services.multipart_uploads.concurrent_upload import MAX_PARTS
+from objects.services.files.partials import Partial
+from objects.services.files.uploads import Opened
 from objstore_api.sftp.client import Client
+from objstore_api.sftp.download import Download
+from objstore_api.sftp.part_writer import Part as Part
+from objstore_api.sftp.part_writer import PartWriter
 from objstore_api.sftp.paths import Place
 from objstore_api.sftp.wire import Attributes, Mode
+from objstore_api.sftp.write_guard import WriteGuard
 from objstore_core.base.errors import (
     EntityTooLarge,
     InvalidRequest,
@@ -21,193 +29,271 @@ from objstore_core.base.errors import (
     PreconditionFailed,
     StoreError,
 )
-from objstore_core.base.io import progress
 from objstore_core.base.io.streams import PIECE
 
 PART_BYTES = 8 << 20
 # Writes that wait for an earlier one. Each counts with the overhead of its Python objects.
 MAX_EARLY_BYTES, _OVERHEAD_BYTES = 64 << 20, 256
-_IN_FLIGHT_BYTES = 24 << 20
-_ONLY_WHOLE = "An object cannot be changed in place or appended to. Upload the whole file."
-
-
-class Part:
-    """The bytes of one part, as a `Body`."""
-
-    def __init__(self) -> None:
-        self.length = 0
-        self.trailer: dict[str, str] = {}
-        self._pieces: list[bytes] = []
-        self._tail = bytearray()
-        self._next = 0
-
-    def append(self, data: memoryview) -> None:
-        self.length += len(data)
-        if len(self._tail) + len(data) > PIECE:
-            self._flush()
-        self._tail += data
-
-    def rewind(self) -> None:
-        self._flush()
-        self._next = 0
-
-    async def read(self) -> bytes:
-        progress.advance()
-        self._next += 1
-        return self._pieces[self._next - 1] if self._next <= len(self._pieces) else b""
-
-    def _flush(self) -> None:
-        if self._tail:
-            self._pieces.append(bytes(self._tail))
-            self._tail = bytearray()
+# Holes are stored as zeros, so this limits the work that one small request can cause.
+MAX_HOLE_BYTES = 16 << 30
+_ONLY_WHOLE = "This file cannot be changed in place or appended to. Upload the whole file."
+_OFFSET = itemgetter(0)
 
 
 class Upload:
-    def __init__(self, client: Client, place: Place, mode: Mode, present: Entry | None) -> None:
+    """Puts writes in order, and fills their gaps from the `present` file or with zeros."""
+
+    def __init__(
+        self,
+        client: Client,
+        place: Place,
+        mode: Mode,
+        present: Entry | None,
+        resumed: Partial | None = None,
+    ) -> None:
         self.place = place
         # Many clients close a file whose writes have failed.
         self.failure: StoreError | None = None
-        self._client, self._appends = client, Mode.APPEND in mode
-        self._is_exclusive, self._present = Mode.EXCLUSIVE in mode, present
-        self._is_truncated = Mode.TRUNCATE in mode
-        # The file is incomplete with fewer bytes: those that it had, or that the client announced.
-        self._least_bytes = (present.size or 0) if present and not self._is_truncated else 0
+        self._client, self._mode, self._present = client, mode, present
+        self._is_truncated, self._is_changed = Mode.TRUNCATE in mode, False
+        # How much of the present file remains where it is not overwritten.
+        self._kept_bytes = (present.size or 0) if present and not self._is_truncated else 0
+        self._base = Download(client, place, present or Entry())
         self._modified_s: int | None = None
-        self._size, self._part = 0, Part()
-        self._early: dict[int, bytes] = {}
-        self._early_bytes = 0
-        self._upload_id: str | None = None
-        self._storing: deque[asyncio.Task[str]] = deque()
-        self._etags: list[str] = []
+        self._early: list[tuple[int, bytes]] = []
+        self._early_bytes = self._hole_bytes = 0
+        self._start(resumed)
 
     @classmethod
     async def open(cls, client: Client, place: Place, mode: Mode) -> Upload:
-        """Refuses all that it can now, since some clients ignore an error at the close."""
+        """Without truncation, it continues the present file or the user's unfinished one."""
         if place.is_root or not place.key:
             raise InvalidRequest("A file needs a name inside a bucket.")
         place.require_file_name()
-        present = await client.call(uploads.prepare_write, place)
-        if present is None and Mode.CREATE not in mode:
+        opened = await _look_up(client, place, mode)
+        if not (opened.exists or opened.partial or Mode.CREATE in mode):
             raise NoSuchKey()
-        if present is not None and Mode.EXCLUSIVE in mode:
-            raise PreconditionFailed(EXISTS)
-        # Without these flags it may be scp, which writes a whole file and truncates it afterwards.
-        is_edit = Mode.TRUNCATE not in mode and mode & (Mode.APPEND | Mode.READ)
-        if present is not None and present.size and is_edit:
-            raise OperationNotImplemented(_ONLY_WHOLE)
-        return cls(client, place, mode, present)
+        if opened.exists:
+            _check_existing(client, place, mode, opened.base)
+        present = (opened.base or Entry(size=0)) if opened.exists else None
+        upload = cls(client, place, mode, present, opened.partial)
+        is_edit = Mode.TRUNCATE not in mode and (Mode.APPEND in mode or Mode.CREATE not in mode)
+        # A broken connection may still seem open, and must not keep its client from resuming.
+        may_resume = opened.partial is not None or uploads.has_temporary_name(place.key)
+        try:
+            if (is_edit or Mode.EXCLUSIVE in mode) and not may_resume:
+                upload._guard.claim()
+            await upload._admit(upload._writer.size)
+        except BaseException:
+            upload._guard.close()
+            raise
+        upload._guard.expire()
+        return upload
 
     @property
     def entry(self) -> Entry:
-        return Entry(size=max(self._size, self._least_bytes), modified_s=self._modified_s)
+        return Entry(size=self._size, modified_s=self._modified_s)
 
     async def write(self, offset: int, data: memoryview) -> None:
-        if self.failure is not None:
-            raise self.failure
+        """Accept the bytes only if the file can be stored with them."""
+        self._raise_failure()
         if not data:
             return
-        if offset != self._size and not self._appends:
-            await self._keep_for_later(offset, data)
+        if not self._is_changed:
+            await self._check_first_write(offset)
+        if Mode.APPEND in self._mode:
+            offset = self._size
+        stop = offset + len(data)
+        self._require_unwritten(offset, stop)
+        filled = max(0, stop - max(offset, self._kept_bytes))
+        self._grow(max(stop, self._size), filled)
+        await self._admit(self._size)
+        if offset == self._writer.size:
+            await self._writer.append(data)
+        else:
+            await self._client.reserve(len(data) + _OVERHEAD_BYTES)
+            insort(self._early, (offset, bytes(data)), key=_OFFSET)
+            self._early_bytes += len(data) + _OVERHEAD_BYTES
+        await self._drain(stop - MAX_EARLY_BYTES)
+
+    async def change(self, given: Attributes) -> None:
+        """`set`, if the file can be stored with the new size."""
+        if given.size is None:
+            self.set(given)
             return
-        await self._append(data)
-        while (early := self._early.pop(self._size, None)) is not None:
-            self._early_bytes -= len(early) + _OVERHEAD_BYTES
-            self._client.release(len(early) + _OVERHEAD_BYTES)
-            await self._append(memoryview(early))
+        self._raise_failure()
+        try:
+            if self._is_unresumed and given.size == 0:
+                await self._restart()
+            elif self._is_unresumed:
+                raise self._unfinished()
+            self.set(given)
+            await self._admit(self._size)
+        except StoreError as error:
+            self.failure = error
+            raise
 
     def set(self, given: Attributes) -> None:
+        """Set the size or the modification time."""
         if given.size is not None:
-            ends = (offset + len(data) for offset, data in self._early.items())
-            if given.size < max((self._size, *ends)):
-                self.failure = OperationNotImplemented("Written bytes cannot be truncated.")
-                raise self.failure
-            self._least_bytes, self._is_truncated = given.size, True
+            ends = (offset + len(data) for offset, data in self._early[-1:])
+            written = max((self._writer.size, *ends))
+            if given.size < written:
+                raise OperationNotImplemented("Written bytes cannot be truncated.")
+            if given.size > self._writer.size and self._is_blind:
+                raise OperationNotImplemented(_ONLY_WHOLE)
+            self._grow(given.size, min(0, given.size - self._kept_bytes))
+            self._kept_bytes = min(self._kept_bytes, given.size)
+            self._is_truncated |= given.size == self._writer.size and not self._has_copied
         if given.modified_s is not None:
             self._modified_s = given.modified_s
 
     async def commit(self) -> None:
         """Make the file visible. `close` must follow in any case."""
-        if self.failure is not None:
-            raise self.failure
-        if self._early or self._size < self._least_bytes:
-            raise OperationNotImplemented(
-                f"The file was not stored, because its writes overlap or leave a gap. {_ONLY_WHOLE}"
-            )
-        # Without truncation, the client means to keep any bytes that it has not seen.
-        overwrites = self._is_truncated and not self._is_exclusive
-        replaces = self._present.etag if self._present else ""
-        call = self._client.call
-        how = {"modified_s": self._modified_s, "overwrites": overwrites, "replaces": replaces}
+        self._raise_failure()
+        if self._is_unresumed:
+            raise self._unfinished()
+        if self._present and not (self._is_changed or self._is_truncated):
+            if self._modified_s is not None:
+                await self._client.call(changes.set_time, self.place, modified_s=self._modified_s)
+            return
+        await self._drain(self._size)
+        await self._fill(self._size)
+        conditions = self._conditions()
         try:
-            if self._upload_id is None:
-                await call(uploads.write_file, self.place, body=self._part, **how)
-                return
-            await self._send_part()
-            await self._wait_for_parts(0)
-            parts = {"upload_id": self._upload_id, "etags": self._etags}
-            await call(uploads.complete_upload, self.place, **parts, **how)
-            self._upload_id = None
+            await self._writer.commit(modified_s=self._modified_s, **conditions)
         except PreconditionFailed:
-            raise PreconditionFailed(REPLACED if replaces else EXISTS) from None
+            raise PreconditionFailed(REPLACED if conditions["replaces"] else EXISTS) from None
 
-    async def close(self) -> None:
-        """Drop whatever has not been committed."""
-        self._client.release(self._part.length + self._early_bytes)
-        self._part, self._early, self._early_bytes = Part(), {}, 0
-        await asyncio.gather(*self._storing, return_exceptions=True)
-        if self._upload_id is not None:
-            with suppress(StoreError):  # it is reported, and the upload stays listed in S3
-                await self._client.call(uploads.abort_upload, self.place, upload_id=self._upload_id)
+    async def close(self, *, is_interrupted: bool = False) -> None:
+        """Drop what has not been committed, except the parts of a new file that can be resumed."""
+        self._guard.close()
+        self._client.release(self._early_bytes)
+        self._early, self._early_bytes = [], 0
+        is_resumable = is_interrupted and self._present is None and self.failure is None
+        await self._writer.close(keeps_parts=is_resumable or self._is_unresumed)
+        await self._base.close()
 
-    async def _keep_for_later(self, offset: int, data: memoryview) -> None:
-        is_edit = self._least_bytes and not self._is_truncated
-        if offset < self._size or offset in self._early or is_edit:
+    @property
+    def _is_unresumed(self) -> bool:
+        """Whether it is an unfinished file to which nothing has been added."""
+        return self._resumed is not None and self._writer.size == self._resumed.size
+
+    @property
+    def _is_blind(self) -> bool:
+        """Whether it overwrites a file whose bytes cannot be read."""
+        return self._present is not None and not (self._present.revision or self._is_truncated)
+
+    def _start(self, resumed: Partial | None) -> None:
+        self._resumed, self._has_copied = resumed, False
+        self._writer = PartWriter(self._client, self.place, PART_BYTES, resumed)
+        self._guard = WriteGuard(self._client, self.place, self._writer)
+        self._size = max(self._kept_bytes, self._writer.size)
+
+    async def _restart(self) -> None:
+        self._guard.close()
+        await self._writer.close()
+        self._start(None)
+
+    def _raise_failure(self) -> None:
+        if failure := self.failure or self._writer.failure:
+            raise failure
+
+    def _unfinished(self) -> StoreError:
+        return InvalidRequest(
+            f"The file has {self._size} bytes so far. Continue there, or upload the whole file."
+        )
+
+    def _conditions(self) -> dict[str, Any]:
+        """Without truncation, the client means to keep any bytes that it has not seen."""
+        return {
+            "overwrites": self._is_truncated and Mode.EXCLUSIVE not in self._mode,
+            "replaces": self._present.etag if self._present else "",
+        }
+
+    async def _admit(self, size_bytes: int) -> None:
+        blind = {"overwrites": True} if self._is_blind else {}
+        await self._guard.admit(size_bytes, self._conditions() | blind)
+        if self._writer.needs_parts(size_bytes):
+            await self._writer.begin()
+
+    async def _check_first_write(self, offset: int) -> None:
+        """A client that resumes at the wrong place must not get a file with the wrong bytes."""
+        appends = Mode.APPEND in self._mode
+        if self._resumed and offset == 0 and not appends:
+            await self._restart()
+        elif offset != self._size and (self._resumed or (appends and offset > self._size)):
+            raise self._unfinished()
+        elif offset and (
+            self._is_blind or (self._kept_bytes and not _may_edit(self.place, self._mode))
+        ):
             raise OperationNotImplemented(_ONLY_WHOLE)
-        cost = len(data) + _OVERHEAD_BYTES
-        if max(self._early_bytes + cost, offset - self._size) > MAX_EARLY_BYTES:
+
+    def _require_unwritten(self, offset: int, stop: int) -> None:
+        index = bisect_left(self._early, stop, key=_OFFSET)
+        start, data = self._early[index - 1] if index else (self._writer.size, b"")
+        if offset < start + len(data):
             raise OperationNotImplemented(
-                f"Writes may be at most {MAX_EARLY_BYTES >> 20} MiB out of order."
+                "Written bytes cannot be changed in place, and writes may be at most"
+                f" {MAX_EARLY_BYTES >> 20} MiB out of order."
             )
-        await self._client.reserve(cost)
-        self._early[offset] = bytes(data)
-        self._early_bytes += cost
 
-    async def _append(self, data: memoryview) -> None:
-        while data:
-            if self._part.length == self._part_bytes():
-                await self._send_part()
-            room = self._part_bytes() - self._part.length
-            taken, data = data[:room], data[room:]
-            await self._client.reserve(len(taken))
-            self._part.append(taken)
-            self._size += len(taken)
+    def _grow(self, size_bytes: int, data_bytes: int) -> None:
+        """Change the size. What `data_bytes` more bytes of data do not account for is a hole."""
+        hole_bytes = self._hole_bytes + size_bytes - self._size - data_bytes
+        if hole_bytes > MAX_HOLE_BYTES:
+            raise EntityTooLarge(f"A file can have {MAX_HOLE_BYTES >> 30} GiB of holes.")
+        self._size, self._hole_bytes, self._is_changed = size_bytes, hole_bytes, True
 
-    def _part_bytes(self) -> int:
-        """Later parts are larger, so that a file can have 1 TiB."""
-        sent, limits = len(self._etags) + len(self._storing), self._client.store.config.limits
-        if sent >= MAX_PARTS:
-            raise EntityTooLarge("The file is too large for SFTP. Upload it through S3.")
-        wanted = PART_BYTES * (1, 4, 16)[min(sent // 1000, 2)]
-        return min(max(wanted, limits.part_min_bytes), limits.put_bytes)
+    async def _drain(self, final_below: int) -> None:
+        """Pass on the waiting writes that are next, or whose gap can no longer be waited for."""
+        while self._early and (
+            self._early[0][0] <= max(final_below, self._writer.size)
+            or self._early_bytes > MAX_EARLY_BYTES
+        ):
+            offset, data = self._early.pop(0)
+            self._early_bytes -= len(data) + _OVERHEAD_BYTES
+            self._client.release(len(data) + _OVERHEAD_BYTES)
+            await self._fill(offset)
+            await self._writer.append(memoryview(data))
+        await self._fill(final_below)
 
-    async def _send_part(self) -> None:
-        if self._upload_id is None:
-            self._upload_id = await self._client.call(uploads.begin_upload, self.place)
-        await self._wait_for_parts(min(2, max(0, _IN_FLIGHT_BYTES // self._part_bytes() - 1)))
-        part, self._part = self._part, Part()
-        number = len(self._etags) + len(self._storing) + 1
-        self._storing.append(asyncio.create_task(self._store(number, part)))
+    async def _fill(self, stop: int) -> None:
+        while (start := self._writer.size) < stop:
+            length = min(stop - start, PIECE)
+            if start < self._kept_bytes:
+                self._has_copied = True
+                pieces = await self._base.read(start, min(length, self._kept_bytes - start))
+            else:
+                pieces = [memoryview(bytes(length))]
+            for piece in pieces:
+                await self._writer.append(piece)
 
-    async def _wait_for_parts(self, most_left: int) -> None:
-        while len(self._storing) > most_left:
-            self._etags.append(await self._storing.popleft())
 
-    async def _store(self, number: int, part: Part) -> str:
-        named = {"upload_id": self._upload_id, "number": number}
-        try:
-            return await self._client.call(uploads.write_part, self.place, body=part, **named)
-        except StoreError as error:
-            self.failure = error
-            raise
-        finally:
-            self._client.release(part.length)
+async def _look_up(client: Client, place: Place, mode: Mode) -> Opened:
+    keeps_bytes = not mode & (Mode.TRUNCATE | Mode.EXCLUSIVE)
+    try:
+        return await client.call(uploads.open_write, place, keeps_bytes=keeps_bytes)
+    except OperationNotImplemented:  # the bucket's cell runs 0.4.0
+        return Opened(await client.call(uploads.prepare_write, place) is not None)
+
+
+def _check_existing(client: Client, place: Place, mode: Mode, base: Entry | None) -> None:
+    if Mode.EXCLUSIVE in mode:
+        raise PreconditionFailed(EXISTS)
+    if Mode.TRUNCATE in mode:
+        return
+    if base is None:
+        # scp truncates after its last write, and checks the close. sshfs uses other flags.
+        if mode != Mode.WRITE | Mode.CREATE or "OpenSSH" not in client.info.headers["user-agent"]:
+            raise OperationNotImplemented(f"The file exists and cannot be read. {_ONLY_WHOLE}")
+    elif base.size and (Mode.READ in mode or (Mode.APPEND in mode and not _may_edit(place, mode))):
+        raise OperationNotImplemented(_ONLY_WHOLE)
+
+
+def _may_edit(place: Place, mode: Mode) -> bool:
+    """Clients that resume set CREATE, and take the present file for the start of their own.
+
+    Here a broken upload leaves the older file in place, so continuing that would mix the two.
+    """
+    return Mode.CREATE not in mode or uploads.has_temporary_name(place.key)

@@ -54,6 +54,9 @@ class MemorySegments:
         self.unsettled = 0
         self.reads = 0
 
+    def is_full(self, policy_name, ack):
+        return False
+
     async def append(
         self, policy_name: str, ack: str, version_id: UUID, payload: Payload
     ) -> Stored:

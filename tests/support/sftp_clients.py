@@ -4,7 +4,9 @@ import io
 from contextlib import contextmanager
 
 import paramiko
-from paramiko.sftp import CMD_CLOSE
+from paramiko.sftp import CMD_CLOSE, CMD_OPEN
+
+from tests.support.local_store import wait_for
 
 # Nothing of the developer's own SSH set-up applies.
 OPENSSH_OPTIONS = (
@@ -45,3 +47,20 @@ def put(sftp, path, content, mode="w"):
 def get(sftp, path):
     with sftp.open(path) as file:
         return file.read()
+
+
+def open_with(sftp, path, flags):
+    """For flags that no mode string has, such as those of sshfs."""
+    _, reply = sftp._request(
+        CMD_OPEN, sftp._adjust_cwd(path), int(flags), paramiko.SFTPAttributes()
+    )
+    return paramiko.SFTPFile(sftp, reply.get_binary(), "wb", 0)
+
+
+def interrupt(server, sftp, path, content):
+    """Write, and break the connection without closing the file."""
+    file = sftp.open(path, "w")
+    file.write(content)
+    running = {task for task in list(server.sessions) if task.get_coro().__name__ == "_run"}
+    sftp.get_channel().get_transport().sock.shutdown(2)
+    wait_for(lambda: any(task.done() for task in running), "the session's end")

@@ -5,9 +5,10 @@ from __future__ import annotations
 from contextlib import suppress
 from dataclasses import replace
 
-from objects.access.requester import Requester
+from objects.access import auditing, authorization
+from objects.access.requester import Requester, system
 from objects.services import buckets
-from objects.services.files import entries
+from objects.services.files import entries, partials
 from objects.services.files.entries import MTIME, Entry
 from objects.services.listings import listing
 from objects.services.versions import delete, metadata, rename, write
@@ -24,8 +25,8 @@ IS_FOLDER = "This is a folder, and not a file."
 
 async def visible(store: Store, who: Requester, bucket: str, key: str) -> Entry | None:
     """None if there is nothing, or if the requester may not know."""
-    with suppress(NoSuchKey, AccessDenied):
-        return await entries.stat(store, who, bucket, key)
+    with suppress(NoSuchKey, AccessDenied), auditing.probing(is_shown=False):
+        return await entries.stored(store, who, bucket, key)
     return None
 
 
@@ -45,20 +46,32 @@ async def remove_folder(store: Store, who: Requester, bucket: str, key: str) -> 
         await buckets.delete(store, who, bucket)
         return
     marker = f"{key}/"
-    page = await listing.list_objects(store, who, bucket, prefix=marker, delimiter="/", limit=2)
+    await authorization.authorize(store, who, "DeleteObject", bucket, marker)
+    with auditing.probing(is_shown=False):
+        page = await listing.list_objects(
+            store, system(), bucket, prefix=marker, delimiter="/", limit=2
+        )
     # S3 lets the marker itself hold data.
     if page.prefixes or any(name != marker or size for name, _, _, size, *_ in page.entries):
         raise InvalidRequest("The folder is not empty.")
     if not page.entries:
-        await entries.stat(store, who, bucket, key)
+        if await visible(store, who, bucket, key) is None:
+            raise NoSuchKey()
         raise InvalidRequest("This is a file, and not a folder.")
     await delete.delete(store, who, bucket, marker)
 
 
 async def remove_file(store: Store, who: Requester, bucket: str, key: str) -> None:
     """Unlike DeleteObject, it reports a missing file to those who may know."""
-    with suppress(AccessDenied):
-        if (await entries.stat(store, who, bucket, key)).is_folder:
+    if not key:
+        await entries.stored(store, who, bucket, key)
+        raise InvalidRequest(IS_FOLDER)
+    found = await authorization.find(store, who, bucket, key, wants_version=True)
+    had_partial = await partials.discard(store, who, found, key)
+    if had_partial and (found.version is None or found.version.is_marker):
+        return
+    with suppress(AccessDenied), auditing.probing(is_shown=False):
+        if (await entries.stored(store, who, bucket, key)).is_folder:
             raise InvalidRequest(IS_FOLDER)
     await delete.delete(store, who, bucket, key)
 
@@ -67,7 +80,9 @@ async def move(
     store: Store, who: Requester, bucket: str, key: str, target: str, overwrites: bool
 ) -> None:
     """Rename atomically. Even with `overwrites`, only a file replaces a file."""
-    source = await entries.stat(store, who, bucket, key)
+    async with auditing.renaming(store, who, bucket, key, target):
+        with auditing.probing(is_shown=False):
+            source = await entries.stored(store, who, bucket, key)
     if overwrites and key == target:
         return
     present = await visible(store, who, bucket, target)
@@ -85,7 +100,7 @@ async def move(
 
 async def set_time(store: Store, who: Requester, bucket: str, key: str, modified_s: int) -> None:
     """Write a version with this modification time, which shares the present one's bytes."""
-    entry = await entries.stat(store, who, bucket, key)
+    entry = await entries.stored(store, who, bucket, key)
     # A bucket has no such time, but recursive uploads fail unless they can set it.
     if not key or entry.modified_s == modified_s:
         return

@@ -37,6 +37,7 @@ OPERATIONS = {
     one.service.__name__: one
     for one in (
         Operation(entries.stat, "HeadObject", "HEAD.OBJECT"),
+        Operation(entries.stat_folder, "HeadObject", "HEAD.OBJECT"),
         Operation(entries.list_folder, "ListObjects", "GET.BUCKET"),
         Operation(entries.list_buckets, "ListBuckets", "GET.SERVICE"),
         Operation(entries.open_file, "OpenFile", "OPEN.OBJECT"),
@@ -48,6 +49,8 @@ OPERATIONS = {
         Operation(changes.move, "RenameObject", "RENAME.OBJECT"),
         Operation(changes.set_time, "CopyObject", "PUT.MTIME"),
         Operation(uploads.prepare_write, "CreateFile", "CREATE.OBJECT"),
+        Operation(uploads.open_write, "CreateFile", "CREATE.OBJECT"),
+        Operation(uploads.confirm_write, "ConfirmWrite"),
         Operation(uploads.write_file, "PutObject", "PUT.OBJECT"),
         Operation(uploads.begin_upload, "CreateMultipartUpload", "POST.UPLOADS"),
         Operation(uploads.write_part, "UploadPart", "PUT.PART"),

@@ -7,9 +7,11 @@ from contextlib import suppress
 from dataclasses import dataclass
 from datetime import UTC, datetime
 
+from objects.access import auditing
 from objects.access.requester import Requester
 from objects.metadata.found import VersionView
 from objects.services import buckets
+from objects.services.files import partials
 from objects.services.listings import details, listing
 from objects.services.versions import read
 from objects.store import Store
@@ -50,7 +52,29 @@ class Page:
 
 
 async def stat(store: Store, who: Requester, bucket: str, key: str) -> Entry:
+    """What is stored under the name, or else the requester's own unfinished file."""
+    try:
+        return await stored(store, who, bucket, key)
+    except (NoSuchKey, AccessDenied):
+        if key and (partial := await partials.find(store, who, bucket, key)):
+            return Entry(size=partial.size)
+        raise
+
+
+async def stat_folder(store: Store, who: Requester, bucket: str, key: str) -> Entry:
+    """`stat` of a path that ends in a slash. To those who may not know, it is a folder."""
+    with suppress(AccessDenied):
+        return await stored(store, who, bucket, key)
+    return Entry()
+
+
+async def stored(store: Store, who: Requester, bucket: str, key: str) -> Entry:
     """A file goes before a folder of the same name. The empty key is the bucket."""
+    with auditing.probing():
+        return await _describe(store, who, bucket, key)
+
+
+async def _describe(store: Store, who: Requester, bucket: str, key: str) -> Entry:
     if not key:
         # As in S3, anybody may know that a bucket exists. Those who only write need to.
         with suppress(AccessDenied):

@@ -4,21 +4,104 @@ from __future__ import annotations
 
 import mimetypes
 import re
-from dataclasses import replace
+from contextlib import suppress
+from dataclasses import dataclass, replace
 
+from objects.access import auditing, authorization
+from objects.access.parameters import Parameters
 from objects.access.requester import Requester, system
-from objects.services.files.changes import IF_ABSENT, IS_FOLDER, visible
-from objects.services.files.entries import MTIME, Entry
+from objects.encryption import data_keys
+from objects.engine import forecast
+from objects.metadata.found import Question
+from objects.metadata.outcomes import quota_exceeded
+from objects.services.files import entries, partials
+from objects.services.files.changes import EXISTS, IF_ABSENT, IS_FOLDER, visible
+from objects.services.files.entries import MTIME, REPLACED, Entry
+from objects.services.files.partials import Partial
 from objects.services.multipart_uploads import multipart
 from objects.services.multipart_uploads.concurrent_upload import UploadedPart
 from objects.services.versions import write
 from objects.store import Store
 from objects.values.draft import UNCONDITIONAL, Conditions, Draft
-from objstore_core.base.errors import InvalidRequest
+from objstore_core.base.errors import (
+    AccessDenied,
+    InvalidObjectState,
+    InvalidRequest,
+    PreconditionFailed,
+)
 from objstore_core.base.io.streams import Body
 
 # WinSCP and rclone upload under such a name, and their rename keeps the content type.
 _TEMPORARY_SUFFIX = re.compile(r"\.(filepart|[0-9a-z]{8}\.partial)$")
+
+
+@dataclass(frozen=True, slots=True)
+class Opened:
+    """What a file starts from. `base` is the existing file, if the requester can read it."""
+
+    exists: bool
+    base: Entry | None = None
+    partial: Partial | None = None
+
+
+def has_temporary_name(key: str) -> bool:
+    """Whether its client will rename the file once it is complete."""
+    return _TEMPORARY_SUFFIX.search(key) is not None
+
+
+async def open_write(
+    store: Store, who: Requester, bucket: str, key: str, keeps_bytes: bool
+) -> Opened:
+    """Refuse a file that cannot be written. Without `keeps_bytes`, drop an unfinished one."""
+    await prepare_write(store, who, bucket, key)
+    found = await authorization.find(store, who, bucket, key, wants_version=True)
+    assert found.bucket is not None
+    await forecast.require_writable(store, found.bucket)
+    if encryption := data_keys.choose(store, found.bucket, None):
+        await data_keys.create(store, found.bucket, encryption)
+    exists = found.version is not None and not found.version.is_marker
+    if not keeps_bytes:
+        await partials.discard(store, who, found, key)
+        return Opened(exists)
+    if not exists:
+        return Opened(exists, partial=await partials.find(store, who, bucket, key))
+    with (
+        suppress(AccessDenied, InvalidObjectState, InvalidRequest),
+        auditing.probing(is_shown=False),
+    ):
+        return Opened(exists, await entries.open_file(store, who, bucket, key))
+    return Opened(exists)
+
+
+async def confirm_write(
+    store: Store,
+    who: Requester,
+    bucket: str,
+    key: str,
+    *,
+    unstored_bytes: int,
+    spare_bytes: int,
+    in_parts: bool,
+    overwrites: bool,
+    replaces: str,
+) -> bool:
+    """Raise what storing the file would raise now. Returns whether `spare_bytes` more would fit."""
+    draft = replace(_draft(key), conditions=_conditions(overwrites, replaces))
+    parameters = Parameters.of_draft(draft)
+    view = (await authorization.authorize(store, who, "PutObject", bucket, key, parameters)).bucket
+    assert view is not None
+    await forecast.require_writable(store, view)
+    if not overwrites:
+        version = (await store.look(Question(None, bucket, key, wants_version=True))).version
+        if replaces != ("" if version is None or version.is_marker else version.etag):
+            raise PreconditionFailed(REPLACED if replaces else EXISTS)
+    if not view.has_quota or not await forecast.quota_outcome(
+        store, view, key, unstored_bytes + spare_bytes, in_parts=True
+    ):
+        return True
+    if outcome := await forecast.quota_outcome(store, view, key, unstored_bytes, in_parts=in_parts):
+        raise quota_exceeded(outcome)
+    return False
 
 
 async def prepare_write(store: Store, who: Requester, bucket: str, key: str) -> Entry | None:
@@ -48,7 +131,10 @@ async def write_file(
 
 async def begin_upload(store: Store, who: Requester, bucket: str, key: str) -> str:
     """The id of a new multipart upload."""
-    return (await multipart.create(store, who, bucket, key, _draft(key))).upload_id
+    version = (await store.look(Question(None, bucket, key, wants_version=True))).version
+    is_new = version is None or version.is_marker
+    draft = replace(_draft(key), metadata={partials.MARKER: "1"} if is_new else {})
+    return (await multipart.create(store, who, bucket, key, draft)).upload_id
 
 
 async def write_part(

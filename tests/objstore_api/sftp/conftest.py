@@ -30,3 +30,11 @@ def sftp(connect, api, bucket):
     client = connect(api.key.access_key, api.key.secret_key)
     client.chdir(bucket)
     return client
+
+
+@pytest.fixture
+def second(connect, api, bucket):
+    """Another connection like `sftp`."""
+    client = connect(api.key.access_key, api.key.secret_key)
+    client.chdir(bucket)
+    return client

@@ -1,4 +1,4 @@
-"""OpenSSH's `sftp` and `scp`, and rclone."""
+"""OpenSSH's `sftp` and `scp`, rclone, lftp and sshfs."""
 
 import json
 import os
@@ -7,7 +7,8 @@ import subprocess
 
 import pytest
 
-from tests.support.sftp_clients import OPENSSH_OPTIONS
+from tests.support.local_store import wait_for
+from tests.support.sftp_clients import OPENSSH_OPTIONS, interrupt
 from tests.support.ssh_keys import new_key
 
 HOST = "127.0.0.1"
@@ -32,6 +33,14 @@ def run(server, api, bucket, tmp_path, monkeypatch):
         if program == "rclone":
             given = {"host": HOST, "port": server.port, "user": login, "key-file": "key"}
             options = ["--config=", "--retries=1", *(f"--sftp-{k}={v}" for k, v in given.items())]
+        ssh = " ".join(
+            ["ssh", *OPENSSH_OPTIONS, f"-i{tmp_path}/key", f"-l{login}", f"-p{server.port}"]
+        )
+        if program == "lftp":
+            connect = f"set sftp:connect-program '{ssh}'; set net:max-retries 1; open sftp://{HOST}"
+            options, words = ["--norc", "-c"], [f"{connect}; {words[0]}"]
+        if program == "sshfs":
+            options = ["-o", f"ssh_command={ssh}"]
         done = subprocess.run(
             [program, *options, *words],
             input=script,
@@ -41,6 +50,8 @@ def run(server, api, bucket, tmp_path, monkeypatch):
             timeout=120,
             check=False,
         )
+        if program == "sshfs" and done.returncode and done.stderr.startswith("fuse"):
+            pytest.skip(f"NOT TESTED: {done.stderr}")
         assert bool(done.returncode) == fails, done.stderr
         return done.stderr
 
@@ -91,3 +102,55 @@ def test_a_drop_box_takes_a_file_for_a_folder_that_cannot_be_seen(run, s3, bucke
     s3.delete_bucket_policy(Bucket=bucket)
     listed = s3.list_objects_v2(Bucket=bucket)["Contents"]
     assert [one["Key"] for one in listed] == ["in/small", "in/zero"]
+
+
+@pytest.mark.parametrize("program", ["sftp", "lftp"])
+@pytest.mark.parametrize("sent", [10, 4_000_000])
+def test_a_broken_upload_is_resumed(run, server, sftp, tmp_path, s3, bucket, program, sent):
+    interrupt(server, sftp, "large", bytes(sent))
+    assert s3.list_objects_v2(Bucket=bucket)["KeyCount"] == 0
+    if program == "sftp":
+        run("sftp", "-b-", HOST, script="reput tree/large")
+    else:
+        run("lftp", "put -c tree/large")
+    kept = sent - sent % (3 << 20)
+    expected = bytes(kept) + (tmp_path / "tree/large").read_bytes()[kept:]
+    assert hash(s3.get_object(Bucket=bucket, Key="large")["Body"].read()) == hash(expected)
+
+
+def test_lftp(run, tmp_path):
+    run(
+        "lftp", "mirror -R --no-perms tree tree && put tree/small -o tree/small && mirror tree back"
+    )
+    assert contents(tmp_path / "back") == contents(tmp_path / "tree")
+
+
+@pytest.fixture
+def mount(run, tmp_path):
+    (folder := tmp_path / "mount").mkdir()
+    run("sshfs", f"{HOST}:/", folder)
+    yield folder
+    subprocess.run(["fusermount3", "-uz", folder], check=True)
+
+
+def test_sshfs(mount, server, tmp_path, s3, bucket, api, operator):
+    def shell(script):
+        done = subprocess.run(["sh", "-ec", script], cwd=tmp_path, timeout=120, check=False)
+        # The kernel closes a file after the program has ended.
+        wait_for(lambda: not any(one.has_open_files for one in server.open), "the close")
+        return done.returncode
+
+    (tmp_path / "local").mkdir()
+    for script in (
+        "echo head > f; truncate -s 4M f; echo tail >> f; truncate -s 5M f; mv f {}/f",
+        "printf AB | dd of={}/f conv=notrunc status=none",
+        "echo more >> {}/f",
+        "touch {}/f",
+        "truncate -s 3 {}/f",
+    ):
+        assert (shell(script.format("local")), shell(script.format("mount"))) == (0, 0)
+        stored = s3.get_object(Bucket=bucket, Key="f")["Body"].read()
+        assert hash(stored) == hash((tmp_path / "local/f").read_bytes()), script
+    operator.patch(f"tenants/{api.tenant.name}/limits", {"quota_bytes": 5}, expect=200)
+    assert shell("mv tree/small mount/") != 0
+    assert (tmp_path / "tree/small").exists()

@@ -42,7 +42,7 @@ def test_a_file_appears_with_its_time_when_it_is_closed(sftp, s3, bucket, size):
         assert (shown.st_size, shown.st_mtime) == (size, 1_000_000_000)
 
 
-def test_a_broken_connection_leaves_nothing(sftp, s3, bucket, server):
+def test_a_broken_connection_leaves_no_object(sftp, s3, bucket, server):
     put(sftp, "small", b"old")
     small, large = sftp.open("small", "w"), sftp.open("large", "w")
     small.write(b"new")
@@ -50,7 +50,7 @@ def test_a_broken_connection_leaves_nothing(sftp, s3, bucket, server):
     assert uploads(s3, bucket)
     sftp.get_channel().get_transport().sock.shutdown(2)
     wait_for(lambda: not server.sessions, "the session's end")
-    assert (keys(s3, bucket), uploads(s3, bucket)) == (["small"], [])
+    assert (keys(s3, bucket), [one["Key"] for one in uploads(s3, bucket)]) == (["small"], ["large"])
     assert s3.get_object(Bucket=bucket, Key="small")["Body"].read() == b"old"
 
 
@@ -68,16 +68,13 @@ def test_writes_and_reads_may_come_in_any_order(sftp, monkeypatch):
             assert file.read(31_000) == content[offset : offset + 31_000]
 
 
-def test_a_file_with_a_failed_or_missing_write_is_not_stored(sftp, s3, bucket):
-    for offset, reason in ((2, "in place"), (1 << 40, "out of order"), (300_000, "gap")):
+def test_a_file_with_a_failed_write_is_not_stored(sftp, s3, bucket):
+    for offset, reason in ((2, "in place"), (1 << 40, "holes"), (15 << 30, "too large")):
         file = sftp.open("f", "w")
         file.write(bytes(250_000))
         file.seek(offset)
-        if reason == "gap":
+        with pytest.raises(OSError, match=reason):
             file.write(b"x")
-        else:
-            with pytest.raises(OSError, match=reason):
-                file.write(b"x")
         with pytest.raises(OSError, match=reason):
             close(file)
     assert (keys(s3, bucket), uploads(s3, bucket)) == ([], [])
@@ -117,9 +114,9 @@ def test_a_missing_name_is_missing(sftp):
                 attempt(path)
 
 
-def test_an_exclusive_file_loses_to_one_that_appeared_meanwhile(sftp):
+def test_an_exclusive_file_loses_to_one_that_appeared_meanwhile(sftp, second):
     file = sftp.open("f", "wx")
-    put(sftp, "f", b"first")
+    put(second, "f", b"first")
     with pytest.raises(OSError, match="exists"):
         close(file)
     assert get(sftp, "f") == b"first"
@@ -194,11 +191,15 @@ def test_the_buckets_encryption_and_quota_apply(sftp, s3, bucket, api, operator)
 
 
 @pytest.mark.parametrize("size", [1, 150_000])
-def test_appending_to_an_empty_file_drops_no_bytes_of_another_writer(sftp, size):
+def test_appending_to_an_empty_file_drops_no_bytes_of_another_writer(sftp, second, size):
     put(sftp, "log", b"")
     late = sftp.open("log", "a")
-    put(sftp, "log", b"1" * size, "a")
-    late.write(b"2" * size)
+    for client in (sftp, second):
+        with pytest.raises(OSError, match="open for writing"):
+            client.open("log", "a")
+    put(second, "log", b"1" * size)
+    with pytest.raises(OSError, match="replaced"):
+        late.write(b"2" * size)
     with pytest.raises(OSError, match="replaced"):
         close(late)
     assert get(sftp, "log") == b"1" * size
