@@ -44,9 +44,18 @@ def find_event_target(name: str, tenant_id: UUID) -> EventTarget:
     return target
 
 
+def require_storing(target: EventTarget) -> None:
+    """Refuse a target that is known to store nothing."""
+    if target.kind == "nats" and not targets.settings(target)["jetstream"]:
+        raise InvalidArgument(
+            f"NATS stores nothing without JetStream. Turn it on for the target {target.name}.",
+            field="event_target",
+        )
+
+
 def _send(trail: Trail, name: str, content: str) -> None:
     if target := trail.settings.event_target:
-        with targets.connect(find_event_target(target, trail.tenant_id)) as send:
+        with targets.connect_durably(find_event_target(target, trail.tenant_id)) as send:
             send({"AuditFile": {"Name": trail.folder + name, "Content": content}})
     else:
         blocking.call(routing.write, trail, name, content)

@@ -51,7 +51,9 @@ async def trails(store: Store, who: Requester, name: str) -> list[Trail]:
 def checked(source: BucketView, settings: BucketAudit) -> BucketAudit:
     """The settings to store, if their destination can take the records."""
     if settings.event_target:
-        delivery.find_event_target(settings.event_target, source.tenant_id)
+        delivery.require_storing(
+            delivery.find_event_target(settings.event_target, source.tenant_id)
+        )
         return settings
     target = targets.find_target(settings.target_bucket)
     if target.id == source.id:

@@ -3,6 +3,7 @@
 from __future__ import annotations
 
 import hmac
+import re
 import ssl
 from collections.abc import Callable, Iterator
 from contextlib import AbstractContextManager, contextmanager, suppress
@@ -67,6 +68,12 @@ class SendFailed(Exception):
         self.is_rejection = is_rejection or (
             status is not None and status < 500 and status not in (408, 429)
         )
+
+
+def exceeded_amqp_limit(error: BaseException) -> int | None:
+    """RabbitMQ's max_message_size in bytes, if that is why it closed the channel."""
+    found = re.search(r"message size \d+ is larger than (?:configured )?max size (\d+)", str(error))
+    return int(found[1]) if found else None
 
 
 def _bounded(name: str, send: Send, *, is_outage: bool) -> Send:
@@ -156,7 +163,10 @@ def _celery(name: str, destination: Destination) -> Iterator[Send]:
             reason = str(error) or type(error).__name__
             if getattr(error, "reply_code", None) == _NO_ROUTE:
                 reason = f"The broker has no queue {destination.queue}. Start its consumer first."
-            raise SendFailed(reason, is_outage=True) from error
+            is_too_large = exceeded_amqp_limit(error) is not None
+            raise SendFailed(
+                reason, is_outage=not is_too_large, is_rejection=is_too_large
+            ) from error
 
     # An application of its own: the store's has another broker and a key prefix.
     # Imported here, because gateways and commands load this module and need no Celery.

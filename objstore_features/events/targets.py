@@ -213,6 +213,17 @@ def connect(target: EventTarget) -> AbstractContextManager[Send]:
     return _sender(f"event target {target.name}", target.kind, _destination(target))
 
 
+def connect_durably(target: EventTarget) -> AbstractContextManager[Send]:
+    """Like `connect`, but a message fails unless the broker keeps it for somebody."""
+    if target.kind not in BROKER_KINDS:
+        return connect(target)
+    destination = replace(_destination(target), jetstream=target.kind == "nats")
+    sender: AbstractContextManager[Send] = import_module(f"{_BROKERS}.connections").sender(
+        f"event target {target.name}", target.kind, destination, must_be_stored=True
+    )
+    return sender
+
+
 def send_test(name: str) -> None:
     """Send an `s3:TestEvent` now; `InvalidRequest` says why that failed."""
     _send_test(connect(find(name)))

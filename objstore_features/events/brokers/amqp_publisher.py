@@ -16,7 +16,7 @@ from objstore_core.base.io import deadline
 from objstore_features.events.brokers import tls
 from objstore_features.events.brokers.address import Address
 from objstore_features.events.brokers.publisher import Batch, Message
-from objstore_features.events.senders import Destination, SendFailed
+from objstore_features.events.senders import Destination, SendFailed, exceeded_amqp_limit
 
 _PERSISTENT = 2
 _HEARTBEAT_S = 60
@@ -79,11 +79,16 @@ class AmqpPublisher:
     def publish(self, batch: Batch) -> None:
         self._channel.events["basic_ack"] = {partial(self._on_confirm, batch, True)}
         self._channel.events["basic_nack"] = {partial(self._on_confirm, batch, False)}
-        with deadline.interrupting(self._connection.sock):
-            if not self._last_tag:
-                # A blocked broker later queues what each attempt has sent, so start with one.
-                self._send(batch, batch.unanswered()[:1])
-            self._send(batch, batch.unanswered())
+        try:
+            with deadline.interrupting(self._connection.sock):
+                if not self._last_tag:
+                    # A blocked broker later queues what each attempt has sent, so start with one.
+                    self._send(batch, batch.unanswered()[:1])
+                self._send(batch, batch.unanswered())
+        except amqp.PreconditionFailed as error:
+            if (max_bytes := exceeded_amqp_limit(error)) is not None:
+                batch.reject_oversized(str(error), max_bytes)
+            raise
 
     def close(self) -> None:
         try:

@@ -37,9 +37,11 @@ class Connection:
         self._name, self._kind, self._destination = name, kind, destination
         self._publisher: Publisher | None = None
 
-    def publish(self, messages: Sequence[Message]) -> list[SendFailed | None]:
+    def publish(
+        self, messages: Sequence[Message], *, must_be_stored: bool = False
+    ) -> list[SendFailed | None]:
         """For each message, None if it was delivered. Their keys must be distinct."""
-        batch = Batch(messages, TIMEOUT_S)
+        batch = Batch(messages, TIMEOUT_S, must_be_stored=must_be_stored)
         # The call owns the publisher until it returns, since it may outlive its deadline.
         publisher, self._publisher = self._publisher, None
         failure = SendFailed("The broker did not confirm the event.")
@@ -72,11 +74,17 @@ class Connection:
                     batch.remaining_s()
                 except TimeoutError:
                     raise error from None
-        publisher = self._new_publisher()
-        with _closed_on_failure(publisher):
-            publisher.connect(batch)
-            publisher.publish(batch)
-        return publisher
+        while True:
+            publisher, rejected = self._new_publisher(), batch.count_rejected()
+            try:
+                with _closed_on_failure(publisher):
+                    publisher.connect(batch)
+                    publisher.publish(batch)
+                return publisher
+            except Exception as error:
+                # Some brokers hang up on an oversized message. The others need not wait for it.
+                if isinstance(error, TimeoutError) or batch.count_rejected() <= rejected:
+                    raise
 
     def _new_publisher(self) -> Publisher:
         class_name, package = _PUBLISHERS[self._kind]
@@ -127,11 +135,15 @@ def pooled(name: str, kind: str, destination: Destination) -> Iterator[Connectio
 
 
 @contextmanager
-def sender(name: str, kind: str, destination: Destination) -> Iterator[Send]:
+def sender(
+    name: str, kind: str, destination: Destination, *, must_be_stored: bool = False
+) -> Iterator[Send]:
     """Sends single messages, such as the test event, on a connection of its own."""
 
     def send(message: dict[str, Any]) -> None:
-        (failure,) = connection.publish([Message("", orjson.dumps(message))])
+        (failure,) = connection.publish(
+            [Message("", orjson.dumps(message))], must_be_stored=must_be_stored
+        )
         if failure is not None:
             raise failure
 

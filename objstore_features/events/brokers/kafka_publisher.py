@@ -7,14 +7,18 @@ from functools import partial
 from pathlib import Path
 from typing import Any
 
-from confluent_kafka import KafkaError, Producer
+from confluent_kafka import KafkaError, KafkaException, Producer
 
 from objstore_core.base.outbound import policy
 from objstore_features.events.brokers.address import Address
 from objstore_features.events.brokers.publisher import Batch, Message
 from objstore_features.events.senders import Destination, SendFailed
 
-_REJECTIONS = (KafkaError.MSG_SIZE_TOO_LARGE, KafkaError.INVALID_RECORD)
+_REJECTIONS = (
+    KafkaError.MSG_SIZE_TOO_LARGE,
+    KafkaError.RECORD_LIST_TOO_LARGE,
+    KafkaError.INVALID_RECORD,
+)
 _POLL_S = 0.1
 
 
@@ -65,7 +69,10 @@ class KafkaPublisher:
         assert self._producer is not None
         for key, body, _ in messages:
             report = partial(_on_delivery, batch, key)
-            self._producer.produce(self._destination.topic, body, key, on_delivery=report)
+            try:
+                self._producer.produce(self._destination.topic, body, key, on_delivery=report)
+            except KafkaException as refusal:  # such as for the client's own size limit
+                report(refusal.args[0], None)
         try:
             while self._producer.flush(min(_POLL_S, batch.remaining_s())):
                 error = self._connection_error

@@ -9,6 +9,8 @@ from typing import Any
 
 from paho.mqtt.client import Client
 from paho.mqtt.enums import CallbackAPIVersion, MQTTProtocolVersion
+from paho.mqtt.packettypes import PacketTypes
+from paho.mqtt.properties import Properties
 from paho.mqtt.reasoncodes import ReasonCode
 
 from objstore_features.events.brokers import tls
@@ -21,6 +23,18 @@ _KEEPALIVE_S = 60
 _DEFAULT_WINDOW = 100
 _PACKET_OVERHEAD_BYTES = 10
 _UNSUPPORTED_VERSION = 0x84
+_NO_SUBSCRIBERS, _PACKET_TOO_LARGE, _INVALID_PAYLOAD = 0x10, 0x95, 0x99
+
+
+class _Client(Client):
+    def _handle_pubackcomp(self, cmd: Any) -> Any:
+        """Mosquitto reports its message_size_limit with a code that paho refuses in a PUBACK."""
+        packet = self._in_packet["packet"]
+        if packet[2:3] != bytes([_PACKET_TOO_LARGE]):
+            return super()._handle_pubackcomp(cmd)
+        reason = ReasonCode(PacketTypes.DISCONNECT, identifier=_PACKET_TOO_LARGE)
+        properties = Properties(PacketTypes.PUBACK)  # type: ignore[no-untyped-call]
+        return self._do_on_publish(int.from_bytes(packet[:2]), reason, properties)
 
 
 class MqttPublisher:
@@ -47,6 +61,8 @@ class MqttPublisher:
             raise SendFailed(f"The broker refused the connection: {reason}.")
 
     def publish(self, batch: Batch) -> None:
+        if batch.must_be_stored and self._client.protocol != MQTTProtocolVersion.MQTTv5:
+            raise SendFailed("A broker without MQTT 5 cannot report that it discards a message.")
         topic = self._destination.topic
         window = getattr(self._limits, "ReceiveMaximum", _DEFAULT_WINDOW)
         max_bytes = getattr(self._limits, "MaximumPacketSize", 1 << 28)
@@ -70,7 +86,7 @@ class MqttPublisher:
 
     def _new_client(self, version: MQTTProtocolVersion) -> Client:
         address = self._address
-        client = Client(
+        client = _Client(
             CallbackAPIVersion.VERSION2,
             client_id=f"objstore{secrets.token_hex(7)}",
             protocol=version,
@@ -124,12 +140,17 @@ class MqttPublisher:
     def _on_publish(
         self, client: Client, batch: Batch, mid: int, reason: ReasonCode, properties: Any
     ) -> None:
-        error = (
-            SendFailed(f"The broker refused the event: {reason}.") if reason.is_failure else None
-        )
+        error = None
+        if reason.is_failure:
+            is_final = reason.value in (_PACKET_TOO_LARGE, _INVALID_PAYLOAD)
+            error = SendFailed(f"The broker refused the event: {reason}.", is_rejection=is_final)
+        elif batch.must_be_stored and reason.value == _NO_SUBSCRIBERS:
+            error = SendFailed("The topic has no subscriber. Subscribe with a persistent session.")
         batch.results[self._pending.pop(mid)] = error
 
     def _on_disconnect(
         self, client: Client, batch: Any, flags: Any, reason: ReasonCode, properties: Any
     ) -> None:
         self._closed_because = f": {reason}" if flags.is_disconnect_packet_from_server else ""
+        if batch is not None and reason.value == _PACKET_TOO_LARGE:
+            batch.reject_oversized(f"The broker refused the event: {reason}.")

@@ -27,6 +27,21 @@ class Batch:
     # The broker's answers so far, by key. None means delivered.
     results: dict[str, SendFailed | None] = field(default_factory=dict)
     started: float = field(default_factory=time.monotonic)
+    # Whether a message that the broker accepts, but keeps for nobody, counts as failed.
+    must_be_stored: bool = False
+
+    def reject_oversized(self, reason: str, max_bytes: int | None = None) -> None:
+        """For a refusal that names no message. Without a limit, it concerns the largest."""
+        messages = self.unanswered()
+        if max_bytes is None:
+            max_bytes = max((len(message.body) for message in messages), default=0) - 1
+        for message in messages:
+            if len(message.body) > max_bytes:
+                self.results[message.key] = SendFailed(reason, is_rejection=True)
+
+    def count_rejected(self) -> int:
+        """How many messages the broker can never take."""
+        return sum(error is not None and error.is_rejection for error in self.results.values())
 
     def unanswered(self) -> list[Message]:
         return [message for message in self.messages if message.key not in self.results]

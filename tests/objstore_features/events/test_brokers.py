@@ -8,6 +8,7 @@ import struct
 from contextlib import ExitStack, nullcontext, suppress
 from functools import cache
 from unittest.mock import patch
+from urllib.parse import quote
 
 import psutil
 import pytest
@@ -16,11 +17,15 @@ from cryptography.hazmat.primitives.asymmetric.ed25519 import Ed25519PrivateKey
 from django.db.models.functions import Now
 
 from objstore_core.base import config
+from objstore_core.base.errors import ServiceUnavailable
 from objstore_core.base.names import random_hex
 from objstore_core.jobs.step import NotYet
+from objstore_features.audit.delivery import deliver as deliver_trail
+from objstore_features.audit.models import Trail
 from objstore_features.events import delivery
 from objstore_features.events.brokers import connections
 from objstore_features.events.models import Delivery, EventTarget
+from objstore_features.events.senders import SENDERS, Destination, SendFailed
 from tests.support.dripping import dripping
 from tests.support.event_brokers.base import LOGIN, PASSWORD, USER
 from tests.support.event_brokers.relays import relay, serving
@@ -167,9 +172,12 @@ def test_a_full_broker_makes_no_dead_letters_and_keeps_the_order(operator, broke
     target.expect("a1", "a2", "b1", "c1", "c2", "c3")
 
 
-@on("nats", "mqtt")
-def test_an_oversized_event_holds_back_only_its_key_and_becomes_a_dead_letter(target):
-    target.queue("a1", padding=9000)
+@pytest.mark.parametrize(
+    ("kind", "padding"),
+    [("nats", 9000), ("mqtt", 9000), ("mqtt", 7000), ("amqp", 9000), ("kafka", 1_100_000)],
+)
+def test_an_oversized_event_holds_back_only_its_key_and_becomes_a_dead_letter(target, padding):
+    target.queue("a1", padding=padding)
     target.queue("a2", "b1")
     assert target.deliver() == 2
     for _ in range(delivery.MAX_REJECTIONS):
@@ -410,3 +418,37 @@ def test_the_dashboard_tests_a_broker_before_saving_it(operator, broker):
 
     assert "The test passed" in page.text
     assert wait_for(lambda: broker.received("unsaved"), "the event")[0]["Event"] == "s3:TestEvent"
+
+
+@pytest.mark.parametrize(
+    ("kind", "options", "reason"),
+    [
+        ("nats", {"subject": "absent", "jetstream": False}, "JetStream"),
+        ("mqtt", {"topic": "unheard"}, "no subscriber"),
+    ],
+)
+def test_audit_records_wait_while_the_broker_keeps_nothing(api, bucket, target, options, reason):
+    api.put(f"buckets/{bucket}/audit", {"event_target": target.name}, expect=200)
+    trail = Trail.objects.get(name=bucket)
+    target.change(**options)
+    with pytest.raises(ServiceUnavailable, match=reason):
+        list(deliver_trail(trail))
+    target.change(**target.options)
+    assert sum(deliver_trail(trail)) == 2
+
+
+@on("nats")
+def test_core_nats_is_refused_for_an_audit_trail(api, bucket, target):
+    target.change(jetstream=False)
+    refused = api.put(f"buckets/{bucket}/audit", {"event_target": target.name}, expect=400)
+    assert "JetStream" in refused.json()["detail"]
+
+
+@on("amqp")
+def test_an_oversized_celery_task_is_rejected_and_the_next_is_sent(broker, target):
+    url = f"amqp://{USER}:{quote(PASSWORD, safe='')}@127.0.0.1:{broker.port}//"
+    with SENDERS["celery"]("test", Destination(url=url, task="t", queue=target.name)) as send:
+        with pytest.raises(SendFailed) as failure:
+            send({"padding": "x" * 9000})
+        send({})
+    assert failure.value.is_rejection

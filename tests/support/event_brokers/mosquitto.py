@@ -21,7 +21,7 @@ class Mosquitto(Broker):
         self.tls_url = f"mqtts://localhost:{self.tls_port}"
         self.websocket_url = f"ws://127.0.0.1:{self.other_ports[0]}/mqtt"
         subprocess.run(["mosquitto_passwd", "-c", "-b", home / "users", USER, PASSWORD], check=True)
-        (home / "acl").write_text(f"user {USER}\ntopic readwrite events/#\n")
+        (home / "acl").write_text(f"user {USER}\ntopic readwrite events/#\ntopic write unheard\n")
         self.spawn(f"""
 user root
 password_file {home}/users
@@ -31,6 +31,7 @@ persistence_location {home}/
 queue_qos0_messages true
 max_queued_messages 1000000
 max_packet_size 8000
+message_size_limit 6000
 set_tcp_nodelay true
 listener {self.other_ports[0]} 127.0.0.1
 protocol websockets

@@ -17,6 +17,7 @@ class Rabbit(Broker):
     def start(self, config=""):
         self.tls_url = f"amqps://localhost:{self.tls_port}"
         config += f"""
+max_message_size = 8000
 default_user = {USER}
 default_pass = {PASSWORD}
 auth_mechanisms.1 = PLAIN
