@@ -31,6 +31,7 @@ class StorageProbe:
     marker: str = ""
     must_list: bool = False
     must_delete: bool = True
+    file_name: str = field(default_factory=lambda: f"objstore-probe-{new_id().hex}", init=False)
     _step: str = field(default="open the location", init=False)
 
     def run(self) -> str:
@@ -57,7 +58,7 @@ class StorageProbe:
         if self.marker and not storage.exists(self.marker):
             raise OSError(f"the location has no file {self.marker}.")
         self._step = "write a test file"
-        name = storage.save(f"objstore-probe-{new_id().hex}", ContentFile(_CONTENT))
+        name = storage.save(self.file_name, ContentFile(_CONTENT))
         try:
             self._read_back(storage, name)
         except Exception:

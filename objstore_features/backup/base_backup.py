@@ -22,6 +22,7 @@ from objstore_features.backup import (
     restore_test,
 )
 from objstore_features.backup.catalog import Entry, Manifest
+from objstore_features.backup.destinations import independence
 from objstore_features.backup.destinations.base import Check, Destination
 from objstore_features.backup.destinations.opening import open_destination
 from objstore_features.backup.models import Backup, BackupState
@@ -74,6 +75,7 @@ def _create(primary: Primary, check: Check, *, is_scheduled: bool) -> Entry:
     programs.installation().directory(primary.major)
     BackupState.change(unavailable="")
     with open_destination() as destination:
+        independence.require_outside(destination)
         is_new = destination.description != state.destination
         if is_new or not is_scheduled:
             destination.prepare()

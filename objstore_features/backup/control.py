@@ -21,6 +21,7 @@ from objstore_core.tenants import audit
 from objstore_core.tenants.keyring import keyring
 from objstore_core.tenants.models import AccessKey
 from objstore_features.backup import settings, status
+from objstore_features.backup.destinations import independence
 from objstore_features.backup.destinations.drives import DRIVES, ClusterDrives
 from objstore_features.backup.destinations.opening import storage_destination
 from objstore_features.backup.models import Backup, BackupSettings, BackupState
@@ -84,7 +85,7 @@ def set_destination(backend: str, changes: Mapping[str, Any], *, actor: str) -> 
     """Test a destination, then save it. Backups at the previous one stay there."""
     _require_changeable("destination")
     wanted = _changed_options(backend, changes)
-    probe.StorageProbe(backend, wanted, must_list=True).run()
+    independence.run_probe(probe.StorageProbe(backend, wanted, must_list=True))
     keyring().prepare()
     _save_destination(backend, settings.OPTIONS.seal(json.dumps(wanted).encode()), actor)
 
@@ -100,7 +101,9 @@ def remove_destination(*, actor: str) -> None:
 def test_destination(backend: str | None, changes: Mapping[str, Any]) -> str:
     """Try these settings, or without a backend the present ones, and say what worked."""
     if backend:
-        return probe.StorageProbe(backend, _changed_options(backend, changes), must_list=True).run()
+        return independence.run_probe(
+            probe.StorageProbe(backend, _changed_options(backend, changes), must_list=True)
+        )
     if changes:
         raise InvalidArgument("Options need a backend.", field="backend")
     row = settings.saved()
@@ -110,7 +113,9 @@ def test_destination(backend: str | None, changes: Mapping[str, Any]) -> str:
         storage = storage_destination(row)
     is_in_use = BackupState.objects.filter(destination=storage.description).exists()
     marker = storage.marker if is_in_use else ""
-    return probe.StorageProbe(storage.backend, storage.options, marker, must_list=True).run()
+    return independence.run_probe(
+        probe.StorageProbe(storage.backend, storage.options, marker, must_list=True)
+    )
 
 
 @transaction.atomic

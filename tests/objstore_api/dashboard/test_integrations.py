@@ -3,6 +3,7 @@
 import hmac
 from dataclasses import replace
 from unittest.mock import Mock
+from uuid import uuid4
 
 import pytest
 from django.core.files.uploadedfile import SimpleUploadedFile
@@ -10,10 +11,13 @@ from django.core.files.uploadedfile import SimpleUploadedFile
 from buckets.models import StorageClass
 from objects.tiers import probe, remote
 from objstore_core.base.config import config, override
+from objstore_core.base.errors import BackupError
 from objstore_core.base.names import random_hex
 from objstore_core.base.settings.redis_url import RedisAddress
 from objstore_core.tenants import credentials
 from objstore_features.backup import settings
+from objstore_features.backup.destinations.independence import require_outside
+from objstore_features.backup.destinations.storage import StorageDestination
 from objstore_features.backup.models import BackupSettings
 from objstore_features.cdn.models import Cdn
 from objstore_features.events.models import EventTarget
@@ -290,6 +294,16 @@ def test_each_hosts_dispatcher_records_the_backup_destination(client, home):
 def test_backups_cannot_go_to_a_bucket_of_this_store(client, home, s3_options):
     refused = submit(client, "backups/destination/?kind=s3", **s3_options)
     assert "belong to this store" in refused.text
+
+
+def test_a_hosts_own_backup_destination_cannot_be_inside_the_store(home, s3_options):
+    (home / "PG_VERSION").touch()
+    for backend, options in (("s3", s3_options), ("filesystem", {"location": str(home)})):
+        destination = StorageDestination(
+            replace(config().backup, destination=backend), uuid4(), options
+        )
+        with pytest.raises(BackupError, match="is inside"):
+            require_outside(destination)
 
 
 def test_a_hosts_own_backup_settings_win_and_cannot_be_changed(client, operator, home):
