@@ -78,9 +78,11 @@ def _error_number(path: Path) -> int:
     try:
         os.statvfs(path)
         if IDENTITY in os.listdir(path):
-            (path / IDENTITY).read_bytes()
-            with suppress(OSError):  # this waits on a frozen file system, and changes nothing
-                os.close(os.open(path / IDENTITY, os.O_WRONLY))
+            with (path / IDENTITY).open("rb") as file:
+                os.posix_fadvise(file.fileno(), 0, 0, os.POSIX_FADV_DONTNEED)  # reach the disk
+                file.read()
+            with suppress(OSError):  # the name is taken, but a frozen file system waits first
+                (path / IDENTITY).mkdir()
     except OSError as error:
         return error.errno or errno.EIO
     return 0
