@@ -110,7 +110,7 @@ def test_who_may_only_look_cannot_act():
 
 def test_history_cannot_be_changed(operator: Client):
     accounts.create_tenant("acme")
-    entry = Audit.objects.get()
+    entry = Audit.objects.latest("id")
 
     answer = operator.post(f"/admin/tenants/audit/{entry.pk}/change/", {"actor": "nobody"})
 

@@ -142,7 +142,7 @@ def test_an_operator_lifts_a_lockout(ann: User) -> None:
 
     assert log_in("ann", PASSWORD).status_code == 302
     assert run_json("lockout", "list") == []
-    assert Audit.objects.get().subject == "ann"
+    assert Audit.objects.get(action="lockout.lift").subject == "ann"
 
 
 def test_who_is_not_locked_out_is_named(ann: User) -> None:
