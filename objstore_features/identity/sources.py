@@ -15,7 +15,9 @@ from objstore_core.base.errors import (
     NoSuchEntity,
     ValidationError,
 )
-from objstore_core.django_helpers import statements
+from objstore_core.base.version import (
+    IDENTITY_SOURCES,
+)
 from objstore_core.django_helpers.sealed_columns import sealed_column
 from objstore_core.tenants import audit
 from objstore_core.tenants.accounts import find_tenant
@@ -23,15 +25,12 @@ from objstore_core.tenants.iam import limits
 from objstore_core.tenants.iam.external import IdentitySource, SyncStatus
 from objstore_core.tenants.keyring import keyring
 from objstore_features.identity import accounts, options
+from storage_nodes.cluster import upgrades
 
 MAX_SOURCES = 20
 # In the report of a cell whose release has these tables.
 CELL_FEATURE = "has_identity_sources"
 _NAME = re.compile(r"[a-z0-9][a-z0-9_-]{0,31}")
-_OLDER_CELLS = """
-SELECT name FROM namespace_cell_status JOIN namespace_cell USING (name)
- WHERE report ? 'fill' AND NOT report ? %s ORDER BY name
-"""
 
 
 def find(name: str) -> IdentitySource:
@@ -86,7 +85,7 @@ def create(actor: str, name: str, kind: str, **given: Any) -> IdentitySource:
     if kind == "ldap" and (other := IdentitySource.objects.filter(kind=kind).first()):
         raise EntityAlreadyExists(f"A store has one LDAP source. Change {other} instead.")
     limits.check_count("identity sources", IdentitySource.objects.count() + 1, MAX_SOURCES)
-    if older := [cell for (cell,) in statements.rows(_OLDER_CELLS, CELL_FEATURE)]:
+    if older := upgrades.cells_without(IDENTITY_SOURCES):
         raise InvalidRequest(f"Upgrade these cells first: {', '.join(older)}.")
     source = IdentitySource(name=name, kind=kind)
     _assign(source, {"secret": "", **given})

@@ -17,11 +17,14 @@ from django.db.models import Q
 from objstore_core.base.config import config
 from objstore_core.base.errors import EntityAlreadyExists, InvalidRequest, ValidationError
 from objstore_core.base.names import MAX_KEY_BYTES, is_bucket_name
-from objstore_core.django_helpers import statements
+from objstore_core.base.version import (
+    SSH_KEYS,
+)
 from objstore_core.tenants import audit, tokens
 from objstore_core.tenants.credentials import MAX_NAME_LENGTH
 from objstore_core.tenants.iam import limits
 from objstore_core.tenants.models import AccountUser, SshKey
+from storage_nodes.cluster import upgrades
 
 CREATE = "ssh_key.create"
 PER_USER = 50
@@ -31,10 +34,6 @@ _TYPES = (
     "ssh-ed25519", "ssh-rsa", "ecdsa-sha2-nistp256", "ecdsa-sha2-nistp384", "ecdsa-sha2-nistp521",
     "sk-ssh-ed25519@openssh.com", "sk-ecdsa-sha2-nistp256@openssh.com",
 )  # fmt: skip
-_OLDER_CELLS = """
-SELECT c.name FROM namespace_cell c LEFT JOIN namespace_cell_status s ON s.name = c.name
-WHERE c.name <> (SELECT cell FROM namespace) AND s.report -> 'has_ssh_keys' IS NULL ORDER BY 1
-"""
 
 
 @transaction.atomic
@@ -55,7 +54,7 @@ def add(
         raise ValidationError(message, field="name")
     tokens.check_expiry(expires_at)
     # An earlier release would not copy the key, nor later its revocation.
-    if older := [cell for (cell,) in statements.rows(_OLDER_CELLS)]:
+    if older := upgrades.cells_without(SSH_KEYS):
         raise InvalidRequest(f"Upgrade these cells before you add an SSH key: {', '.join(older)}.")
     count = user.ssh_keys.filter(revoked=False).count()
     limits.check_count("SSH keys of a user", count + 1, PER_USER)

@@ -13,6 +13,9 @@ from buckets.models import Bucket, BucketDocument, NamespaceEntry
 from objstore_core.base import clock
 from objstore_core.base.errors import NoSuchBucket
 from objstore_core.base.observability import metrics
+from objstore_core.base.version import (
+    announcement,
+)
 from objstore_core.base.wording import counted
 from objstore_core.django_helpers import statements
 from objstore_features.namespace import membership, notices, reconcile, resolving
@@ -58,8 +61,7 @@ def own_report() -> dict[str, Any]:
         "has_notices": Notice.objects.exists() or resolving.closed_copies().exists(),
         "is_rejoining": state.is_rejoining,
         "incarnation": incarnation,
-        "has_identity_sources": True,  # an earlier release could not copy them
-        "has_ssh_keys": True,
+        **announcement(),
         "copy": {"origin": state.origin, "position": state.position},
         "mark": marks.own(),
     }

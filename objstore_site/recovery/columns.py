@@ -7,7 +7,7 @@ from typing import Any
 
 from psycopg.types.json import Jsonb
 
-from objstore_site.recovery import denials
+from objstore_core.base import conflict_rules
 from objstore_site.recovery.staging import Staged
 from storage_nodes.journal import schema
 
@@ -64,14 +64,27 @@ def combine_rows(stage: Staged, table: str, touched: str) -> list[tuple[dict[str
                 items[name], is_lost = _combine_items(*sides)
             else:
                 is_lost = theirs[name] not in sides[:2]
-                if is_lost and (table, name) == ("account_user", "policy"):
-                    items[name] = denials.added(own[name], row[name]) or own[name]
             if is_lost:
                 lost.add(name)
+        if lost - items.keys():
+            # Only where both sides changed a column does the loser's denial count.
+            contested = lost | _GROUPS.get(table, set())
+            loser = own | {name: row[name] for name in contested - items.keys()}
+            items |= conflict_rules.restricted_columns(table, own, loser)
         stage.run(keep, Jsonb(items), list(kept - items.keys()), Jsonb(key))
         if lost:
             conflicts.append((row, lost))
     return conflicts
+
+
+def keep_denials(stage: Staged, table: str, loser: dict[str, Any]) -> None:
+    """For a row whose common ancestor is unknown, and which otherwise stays as it is here."""
+    theirs = f"jsonb_populate_record(NULL::{table}, %s) t"
+    same = f"{stage.key(table, 'o')} = {stage.key(table)}"
+    [(own,)] = stage.run(f"SELECT to_jsonb(o) FROM {table} o, {theirs} WHERE {same}", Jsonb(loser))
+    if changes := conflict_rules.restricted_columns(table, own, loser):
+        listed = ", ".join(f"{name} = t.{name}" for name in changes)
+        stage.run(f"UPDATE {table} o SET {listed} FROM {theirs} WHERE {same}", Jsonb(own | changes))
 
 
 def _combine_items(base: Any, ours: Any, theirs: Any) -> tuple[Any, bool]:
@@ -87,6 +100,6 @@ def _combine_items(base: Any, ours: Any, theirs: Any) -> tuple[Any, bool]:
     for name, loser in (ours | theirs).items():
         if loser not in (base.get(name), merged.get(name)):
             texts = merged.get(name, "{}"), loser, base.get(name, "{}")
-            if policy := denials.added(*map(json.loads, texts)):
+            if policy := conflict_rules.with_denials(*map(json.loads, texts)):
                 merged[name] = json.dumps(policy)
     return merged, is_lost

@@ -7,15 +7,14 @@ except that revocations and locks win on either side, and that data keeps its bu
 
 from __future__ import annotations
 
-import json
 from dataclasses import dataclass, field
 from typing import Any
 
+from objstore_core.base import conflict_rules
 from objstore_core.base.errors import ConfigurationError
 from objstore_site.recovery import (
     closing,
     columns,
-    denials,
     divergence,
     keeping_both,
     kms_keys,
@@ -88,12 +87,15 @@ SELECT target_id, bucket, key, record, dead, since, last_error, 0 FROM later.eve
     SELECT FROM event_delivery o WHERE (o.target_id, o.record) = (t.target_id, t.record))
  ORDER BY id
 """
-_THEIR_POLICIES = "SELECT bucket_id::text, body FROM later.bucket_document WHERE kind = 'policy'"
-_OWN_POLICY = """
-SELECT body, name FROM bucket b LEFT JOIN bucket_document ON b.id = bucket_id AND kind = 'policy'
+_OWN_DOCUMENT = """
+SELECT body, name FROM bucket b LEFT JOIN bucket_document ON b.id = bucket_id AND kind = %s
  WHERE b.id = %s
 """
-_SET_POLICY = "UPDATE bucket_document SET body = %s WHERE bucket_id = %s AND kind = 'policy'"
+_THEIR_DOCUMENTS = f"""
+SELECT kind, bucket_id::text, body FROM later.bucket_document
+ WHERE kind IN {access_tables.DOCUMENTS}
+"""
+_SET_DOCUMENT = "UPDATE bucket_document SET body = %s WHERE kind = %s AND bucket_id = %s"
 _BUCKET_NAME = "SELECT name FROM bucket WHERE id = %s"
 _COUNT = "SELECT count(*) FROM merged WHERE tbl = 'version' AND op = %s"
 
@@ -173,9 +175,8 @@ def _is_settled(stage: Staged, table: str) -> str:
 def _merge_table(stage: Staged, table: str) -> list[str]:
     """Returns the conflicts."""
     key = stage.key(table)
-    policies: dict[str, str] = dict(
-        stage.run(_THEIR_POLICIES) if table == "bucket_document" else []
-    )
+    listed = stage.run(_THEIR_DOCUMENTS) if table == "bucket_document" else []
+    documents = {(kind, bucket_id): body for kind, bucket_id, body in listed}
     touched, inserted, deleted = (
         _touched(table, operation).replace("{key}", key) for operation in ("", "insert", "delete")
     )
@@ -212,9 +213,11 @@ def _merge_table(stage: Staged, table: str) -> list[str]:
     if table in ("bucket", "tenant", "kms_key", "storage_class", "drive", "node", "zone"):
         stage.require_placed(table, f"({wanted}) AND {needed}")
     lost = stage.unplaced(table, wanted) if table != "daily_traffic" else []
-    for row in (*(row for row, _ in changed), *lost) if policies else ():
-        if row["kind"] == "policy" and row["bucket_id"] in policies:
-            conflicts += _keep_denials(stage, row["bucket_id"], policies[row["bucket_id"]])
+    for row in rows if table in access_tables.IDENTITIES else ():
+        columns.keep_denials(stage, table, row)
+    for row in (*(row for row, _ in changed), *lost) if documents else ():
+        if theirs := documents.get((row["kind"], row["bucket_id"])):
+            conflicts += _keep_denials(stage, row["kind"], row["bucket_id"], theirs)
     return conflicts + [_created_twice(stage, table, row) for row in lost]
 
 
@@ -233,14 +236,14 @@ def _created_twice(stage: Staged, table: str, row: dict[str, Any]) -> str:
     return text
 
 
-def _keep_denials(stage: Staged, bucket_id: str, theirs: str) -> list[str]:
-    """Add the journal's Deny statements to a bucket policy that was written or deleted here."""
-    for own, name in stage.run(_OWN_POLICY, bucket_id):
-        if policy := denials.added(json.loads(own or "{}"), json.loads(theirs)):
+def _keep_denials(stage: Staged, kind: str, bucket_id: str, theirs: str) -> list[str]:
+    """Add the journal's restrictions to a bucket's document that was written or deleted here."""
+    for own, name in stage.run(_OWN_DOCUMENT, kind, bucket_id):
+        if body := conflict_rules.restricted_document(kind, own, theirs):
             if own is None:
-                stage.take("bucket_document", f"t.kind = 'policy' AND t.bucket_id = '{bucket_id}'")
-            stage.run(_SET_POLICY, json.dumps(policy), bucket_id)
-            return [f"The policy of the bucket {name} also has the other history's denials now."]
+                stage.take("bucket_document", f"t.kind = '{kind}' AND t.bucket_id = '{bucket_id}'")
+            stage.run(_SET_DOCUMENT, body, kind, bucket_id)
+            return [f"The {kind} of the bucket {name} also has the other history's denials now."]
     return []
 
 

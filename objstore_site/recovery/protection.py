@@ -10,6 +10,7 @@ import json
 from dataclasses import dataclass, field
 from typing import Any
 
+from objstore_core.base.conflict_rules import statements_of
 from objstore_features.backup.reconcile import MAX_LISTED
 from objstore_site.recovery import cells, divergence, kms_keys, locations
 from objstore_site.recovery.staging import Staged, name_of
@@ -239,12 +240,6 @@ def _follow_documents(stage: Staged, where: str) -> None:
 def revoke_grants(stage: Staged, where: str) -> list[str]:
     """For the documents `t` of deleted buckets that come back, whose last grants are unknown."""
     return [_revoke(stage, *row) for row in stage.run(_GRANTS.format(where=where))]
-
-
-def statements_of(policy: dict[str, Any]) -> list[dict[str, Any]]:
-    """A policy may have a single statement instead of a list."""
-    found = policy.get("Statement", [])
-    return found if isinstance(found, list) else [found]
 
 
 def _revoke(stage: Staged, document: int, bucket: str, kind: str, body: str) -> str:

@@ -1,15 +1,30 @@
-"""Refusing a feature while a host still runs a release that lacks it."""
+"""Refusing a feature while a host or cell still runs a release that lacks it."""
 
 from __future__ import annotations
 
 import asyncio
+import json
 
 from objstore_core.base.config import config
 from objstore_core.base.errors import OperationAborted, StoreError
+from objstore_core.base.version import (
+    features_of,
+)
+from objstore_core.django_helpers import statements
 from storage_nodes.models import Node
 from storage_nodes.node.keyfile import load
 
 _TIMEOUT_S = 5.0
+_OTHER_CELLS = """
+SELECT name, coalesce(report::text, '{}') FROM namespace_cell
+  LEFT JOIN namespace_cell_status USING (name) WHERE name <> (SELECT cell FROM namespace) ORDER BY 1
+"""
+
+
+def cells_without(feature: str) -> list[str]:
+    """The other cells of the namespace that have not reported the feature."""
+    reports = statements.rows(_OTHER_CELLS)
+    return [name for name, report in reports if feature not in features_of(json.loads(report))]
 
 
 def require_on_all_hosts(feature: str, consequence: str) -> None:
@@ -28,7 +43,7 @@ def require_on_all_hosts(feature: str, consequence: str) -> None:
     async def lacks_it(name: str, address: str) -> bool:
         client = HttpNode(address, secret=secret, timeout_s=_TIMEOUT_S)
         try:
-            return feature not in (await client.drives(name)).get("features", ())
+            return feature not in features_of(await client.drives(name))
         except StoreError:
             return False
         finally:

@@ -1,5 +1,7 @@
 """The rows that decide who may do what."""
 
+from objstore_core.base import conflict_rules
+
 # Deleting one of these rows revokes something, and no object depends on them.
 IDENTITIES = (
     "auth_user",
@@ -30,14 +32,4 @@ IDENTITIES = (
 DOCUMENT_KINDS = ("acl", "container_acl", "mfa_delete", "ownership", "policy", "public_access")
 DOCUMENTS = repr(DOCUMENT_KINDS)
 
-# Table, column, and the value of that column which refuses access.
-SWITCHES = (
-    ("access_key", "enabled", False),
-    ("account_user", "suspended", True),
-    ("api_token", "revoked", True),
-    ("auth_user", "is_active", False),
-    ("identity_source", "enabled", False),
-    ("kms_key", "enabled", False),
-    ("ssh_key", "revoked", True),
-    ("tenant", "suspended", True),
-)
+SWITCHES = conflict_rules.SWITCHES

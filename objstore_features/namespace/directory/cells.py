@@ -31,6 +31,12 @@ from objstore_core.base.errors import (
 )
 from objstore_core.base.io import bridge
 from objstore_core.base.names import new_id
+from objstore_core.base.version import (
+    IDENTITY_SOURCES,
+    SSH_KEYS,
+    announcement,
+    features_of,
+)
 from objstore_core.django_helpers import statements
 from objstore_core.tenants import audit
 from objstore_core.tenants.iam.external import IdentitySource
@@ -101,7 +107,7 @@ def join(token: str, name: str | None, addresses: Sequence[str], actor: str) -> 
     own = _own_cell(name, addresses)
     with transaction.atomic():
         _require_empty()
-    answer = _present(token, own | {"has_identity_sources": True, "has_ssh_keys": True})
+    answer = _present(token, own | announcement())
     with transaction.atomic():
         _require_empty()
         keyring().prepare()
@@ -190,9 +196,9 @@ def admit_cell(code: str, cell: dict[str, Any]) -> dict[str, Any]:
             raise EntityAlreadyExists(f"There is already a cell {name}. Choose another --name.")
         if here.other_secret:
             raise InvalidRequest("Finish `objstore namespace rotate-secret` first.")
-        if not cell.get("has_identity_sources") and IdentitySource.objects.exists():
+        if IDENTITY_SOURCES not in features_of(cell) and IdentitySource.objects.exists():
             raise InvalidRequest("The namespace has identity sources. Upgrade this store first.")
-        if not cell.get("has_ssh_keys") and SshKey.objects.exists():
+        if SSH_KEYS not in features_of(cell) and SshKey.objects.exists():
             raise InvalidRequest("The namespace has SSH keys. Upgrade this store first.")
         if len(here.cells) >= MAX_CELLS:
             raise InvalidRequest(f"A namespace has at most {MAX_CELLS} cells.")

@@ -1,7 +1,7 @@
 """Changes of identities that a directory acknowledged, and that its successor started without.
 
 Whichever cell has them hands them in before its copy is replaced. Where both changed a row, the
-successor's stays, except that whatever was deleted or switched off on either side remains so.
+successor's stays, except that what either side deleted, switched off or denied remains so.
 """
 
 from __future__ import annotations
@@ -11,6 +11,7 @@ from typing import Any, NamedTuple
 from django.db import IntegrityError, transaction
 
 from buckets.models import NamespaceEntry
+from objstore_core.base import conflict_rules
 from objstore_core.django_helpers import statements
 from objstore_features.namespace import notices
 from objstore_features.namespace.directory import names, tables, terms
@@ -18,16 +19,6 @@ from objstore_features.namespace.directory.tables import Row, Table
 from objstore_features.namespace.models import CellStatus, LogEntry, SyncState
 from objstore_features.namespace.transport.calls import operation
 
-# The column that switches a row off, and its value then.
-_SWITCHES = {
-    "access_key": ("enabled", False),
-    "account_user": ("suspended", True),
-    "api_token": ("revoked", True),
-    "auth_user": ("is_active", False),
-    "identity_source": ("enabled", False),
-    "ssh_key": ("revoked", True),
-    "tenant": ("suspended", True),
-}
 # Cells are added and removed only with the directory that is in office.
 _TABLES = [one for one in tables.IDENTITIES if not one.name.startswith("namespace_")]
 
@@ -99,10 +90,9 @@ def _take_one(cell: str, table: Table, change: Change, is_contested: bool) -> No
             return
     wanted = change.row if change.row and not is_contested else present
     assert wanted is not None
-    if table.name in _SWITCHES:
-        column, off = _SWITCHES[table.name]
-        if change.row is None or off in (change.row[column], present and present[column]):
-            wanted = wanted | {column: off}
+    wanted = wanted | conflict_rules.switched_off(table.name, change.row, present or wanted)
+    if change.row and is_contested:
+        wanted |= conflict_rules.restricted_columns(table.name, wanted, change.row)
     is_written = wanted == present or _attempt({table.name: [wanted]}, {})
     if (not is_written or wanted != change.row) and table.name != "iam_session":
         name = wanted.get("name") or wanted.get("username") or change.key

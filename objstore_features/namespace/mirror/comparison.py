@@ -8,6 +8,9 @@ from uuid import UUID
 
 from objstore_core.base import clock
 from objstore_core.base.errors import OperationAborted
+from objstore_core.base.version import (
+    MIRROR_2,
+)
 from objstore_features.namespace.mirror import copies, items, side_tables, tombstones
 from objstore_features.namespace.mirror.items import Row
 from objstore_features.namespace.mirror.sender import Sender
@@ -36,7 +39,7 @@ def send_side_table(sender: Sender, position: Row) -> Row | None:
     name, bucket_id, merges = position["table"], sender.mirror.bucket_id, sender.merges
     since = position.get("since")
     rows = side_tables.read(name, bucket_id, position["after"], merges=merges, since=since)
-    if rows and sender.protocol > 1:
+    if rows and MIRROR_2 in sender.features:
         sender.call(
             side_tables.take_rows, table=name, bucket_id=bucket_id, rows=rows, merges=merges
         )
@@ -73,7 +76,7 @@ def _compare_page(sender: Sender) -> bool:
 def _compare_versions(sender: Sender, after: Row) -> Row:
     own = items.version_range(sender.mirror.bucket_id, after, None, SCAN_PAGE)
     last = {"key": own[-1]["key"], "rank": own[-1]["rank"]} if len(own) == SCAN_PAGE else None
-    with_dates = sender.protocol > 1 and not sender.merges
+    with_dates = MIRROR_2 in sender.features and not sender.merges
     sender.note_uses(own)
     answer = sender.call(
         copies.compare_versions,

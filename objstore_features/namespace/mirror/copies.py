@@ -16,6 +16,9 @@ from buckets.models import Bucket, NamespaceEntry
 from objstore_core.base import clock
 from objstore_core.base.config import config
 from objstore_core.base.errors import InvalidBucketState, OperationAborted, StoreError
+from objstore_core.base.version import (
+    announcement,
+)
 from objstore_core.django_helpers import statements
 from objstore_core.kms.models import KmsKey
 from objstore_features.namespace import membership
@@ -76,7 +79,7 @@ def begin_mirroring(
             if (is_withheld := bool(_enabled_keys(bucket_settings))) and role == STANDBY:
                 roles.set_role(bucket, INCOMING)
     return {
-        "protocol": PROTOCOL,
+        **announcement(),
         "ticket": ticket,
         "incarnation": incarnation,
         "missing": missing,
@@ -98,7 +101,7 @@ def begin_merging(bucket_id: str) -> dict[str, Any]:
     Holding.objects.get_or_create(pk=bucket_id)
     tracking.record_changes()
     incarnation = _incarnation(bucket_id)
-    return {"protocol": PROTOCOL, "ticket": None, "incarnation": incarnation, "missing": []}
+    return {**announcement(), "ticket": None, "incarnation": incarnation, "missing": []}
 
 
 @operation

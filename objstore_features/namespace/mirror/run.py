@@ -25,6 +25,9 @@ from objstore_core.base.errors import (
     StoreError,
 )
 from objstore_core.base.observability import metrics
+from objstore_core.base.version import (
+    MIRROR_2,
+)
 from objstore_features.namespace import membership, reconcile
 from objstore_features.namespace.directory import names, terms
 from objstore_features.namespace.failover import leases
@@ -94,7 +97,7 @@ def _follow(here: Membership, mirror: Mirror) -> Iterator[None]:
     entry = NamespaceEntry.objects.filter(id=mirror.bucket_id, standby=mirror.cell)
     is_due = mirror.state == State.COPYING or not sender.is_standby or not entry.exists()
     if is_due and not sender.is_withheld:
-        leased = leases.bind(here, mirror) if sender.protocol > 1 else {}
+        leased = leases.bind(here, mirror) if MIRROR_2 in sender.features else {}
         ticket = sender.target["ticket"]
         sender.call(copies.complete_standby, bucket_id=mirror.bucket_id, ticket=ticket, **leased)
         calls.call_directory(
@@ -131,7 +134,7 @@ def _send_unmerged(sender: Sender) -> Iterator[None]:
     sender.begin()
     holdings = Holding.objects.filter(pk=mirror.bucket_id)
     holding = holdings.get()
-    if sender.protocol > 1 and (holding.sent_settings or holding.home_settings):
+    if MIRROR_2 in sender.features and (holding.sent_settings or holding.home_settings):
         sender.call(
             settings_merge.merge_settings,
             cell=sender.here.cell,

@@ -23,6 +23,9 @@ from objstore_core.base import clock, failpoints
 from objstore_core.base.compat import released_function, released_name
 from objstore_core.base.errors import CellUnavailable, NoSuchVersion, OperationAborted, StoreError
 from objstore_core.base.observability import metrics
+from objstore_core.base.version import (
+    features_of,
+)
 from objstore_core.django_helpers import statements
 from objstore_core.kms.models import KmsKey
 from objstore_features.namespace.membership import Membership
@@ -84,6 +87,7 @@ class Sender:
         self.missing: list[str] = []
         self.ties: list[str] = []
         # What the other cell says of itself and its copy.
+        self.features: set[str] = set()
         self.protocol, self.is_standby, self.is_withheld = 1, False, False
         self._broken: StoreError | None = None
         self.target = receiver.Target(
@@ -108,7 +112,7 @@ class Sender:
         else:
             answer = self._begin_mirroring(is_final)
         self.target["ticket"], self.missing = answer["ticket"], answer["missing"]
-        self.protocol = answer.get("protocol", 1)
+        self.features, self.protocol = features_of(answer), answer.get("protocol", 1)
         self._finish(changed)
         rows = Mirror.objects.filter(pk=self.mirror.pk)
         if self.mirror.state != Mirror.State.VERIFYING:

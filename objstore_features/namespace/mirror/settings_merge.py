@@ -1,7 +1,8 @@
 """Takes into a home the changes of a bucket's settings that only another copy has.
 
 That copy is a former home whose last changes were never sent, or a standby whose home has gone back
-in time. A setting that both sides changed stays as the home has it, and the conflict is reported.
+in time. A setting that both sides changed stays as the home has it, with the other's denials, and
+the conflict is reported.
 """
 
 from __future__ import annotations
@@ -14,6 +15,7 @@ import orjson
 from buckets.configuration.mfa_delete import MfaDelete
 from buckets.configuration.replication import ReplicationConfiguration
 from buckets.models import DOCUMENT_KINDS, Bucket, TempUrlKey
+from objstore_core.base import conflict_rules
 from objstore_core.base.errors import OperationAborted
 from objstore_core.django_helpers import statements
 from objstore_core.kms.models import KmsKey
@@ -58,7 +60,9 @@ def merge_settings(
                 is_news = sent is not None and _digest(other.get(name)) != base
                 is_free = _digest(own.get(name)) == base
             if is_news and not (is_free and _take(bucket, name, other.get(name))):
-                _report(bucket, f"The setting {name} differed in {cell}, and this cell's stays.")
+                # What a standby has is the home's own earlier state, unless the home went back.
+                is_lost = received is None or _is_unknown(bucket, name, other.get(name))
+                _keep_own(bucket, cell, name, own.get(name), other.get(name) if is_lost else None)
             elif received is not None and name not in exported["changed"]:
                 # Without a time, a change that this cell made after its return looks the same.
                 _report(bucket, f"The setting {name} was taken back from {cell}. Review it.")
@@ -68,6 +72,18 @@ def merge_settings(
             _report(bucket, f"The KMS key {key} is disabled in {cell}, but enabled here.")
         settings.resume(bucket)
         settings.queue_deletes(bucket, theirs["replication_deletes"])
+
+
+def _keep_own(bucket: Bucket, cell: str, name: str, own: Any, loser: Any) -> None:
+    if body := conflict_rules.restricted_document(name, own, loser):
+        settings.put_document(bucket, name, body)
+    denials = f" It also has the denials of {cell} now." if body else ""
+    _report(bucket, f"The setting {name} differed in {cell}, and this cell's stays.{denials}")
+
+
+def _is_unknown(bucket: Bucket, name: str, value: Any) -> bool:
+    """Whether this home has no record of having sent that value."""
+    return (Holding.objects.get(pk=bucket.pk).sent_settings or {}).get(name) != _digest(value)
 
 
 def _by_name(exported: Settings) -> dict[str, Any]:

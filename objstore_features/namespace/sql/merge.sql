@@ -94,11 +94,12 @@ LANGUAGE sql AS $$
     ) t ORDER BY is_of_key LIMIT 1
 $$;
 
--- A hold on either side wins. So does the stronger retention: compliance before governance, then the longer.
+-- A hold on either side wins. The rule for retentions is in objects/sql/conflict_rules.sql.
 CREATE OR REPLACE FUNCTION mirror_merge_lock(old version, sent version, unsent_since timestamptz) RETURNS void
 LANGUAGE plpgsql AS $$
 DECLARE
     wanted jsonb := '{}';
+    moment timestamptz := trusted_time(clock_timestamp());
     is_retained boolean := retention_holds(old.lock_until);
     kept_until timestamptz := greatest(old.lock_until, sent.lock_until);
 BEGIN
@@ -111,16 +112,13 @@ BEGIN
     ELSIF old.lock_hold AND NOT sent.lock_hold AND sent.hold_changed_at > least(old.hold_changed_at, unsent_since) THEN
         PERFORM mirror_conflict(old, 'had a legal hold in one cell and was released in the other. The hold stays.');
     END IF;
-    IF retention_holds(sent.lock_until) AND (
-        is_retained IS NOT TRUE OR sent.lock_mode < old.lock_mode
-        OR sent.lock_mode = old.lock_mode AND sent.lock_until > old.lock_until
-    ) THEN
-        wanted := wanted || jsonb_build_object('lock_mode', sent.lock_mode, 'lock_until', sent.lock_until);
+    IF NOT retention_covers(to_jsonb(old), to_jsonb(sent), moment) THEN
+        wanted := wanted || merged_retention(to_jsonb(old), to_jsonb(sent), moment);
     END IF;
     IF is_retained AND retention_holds(sent.lock_until)
        AND (wanted ? 'lock_mode' OR sent.lock_mode <> old.lock_mode) THEN
         PERFORM mirror_conflict(old, format(
-            'had %s retention until %s in one cell, and %s until %s in the other. The stronger one stays.',
+            'had %s retention until %s in one cell, and %s until %s in the other. It has the stricter mode and the later date.',
             lower(old.lock_mode), old.lock_until, lower(sent.lock_mode), sent.lock_until));
     ELSIF coalesce(wanted ->> 'lock_mode', old.lock_mode) = 'GOVERNANCE' AND kept_until > clock_timestamp()
           AND sent.lock_until IS DISTINCT FROM old.lock_until THEN

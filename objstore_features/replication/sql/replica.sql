@@ -25,9 +25,8 @@ BEGIN
 END
 $$;
 
--- Apply the lock of a version's other copy. The later change of the legal hold wins. A retention is taken
--- whole, and only if it is neither shorter nor weaker: one side's mode with the other's date would be a
--- compliance lock that nobody set. The caller holds the key's lock.
+-- Apply the lock of a version's other copy. The later change of the legal hold wins. The rule for retentions is in
+-- objects/sql/conflict_rules.sql. The caller holds the key's lock.
 CREATE OR REPLACE FUNCTION merge_lock(old version, sent version) RETURNS void LANGUAGE plpgsql AS $$
 DECLARE
     merged version := old;
@@ -36,9 +35,8 @@ BEGIN
         merged.lock_hold := sent.lock_hold;
         merged.hold_changed_at := sent.hold_changed_at;
     END IF;
-    IF sent.lock_until >= greatest(old.lock_until, clock_timestamp()) AND (
-        old.lock_mode = 'COMPLIANCE' AND old.lock_until > clock_timestamp() AND sent.lock_mode <> 'COMPLIANCE'
-    ) IS NOT TRUE THEN
+    IF retention_holds(sent.lock_until)
+       AND retention_covers(to_jsonb(sent), to_jsonb(old), trusted_time(clock_timestamp())) THEN
         merged.lock_mode := sent.lock_mode;
         merged.lock_until := sent.lock_until;
     END IF;

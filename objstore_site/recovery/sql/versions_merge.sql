@@ -39,11 +39,17 @@ CREATE TEMP TABLE replaced_hold ON COMMIT DROP AS
 SELECT (body ->> 'id')::uuid AS id, (former ->> 'hold_changed_at')::timestamptz AS changed_at
   FROM own_change WHERE kind = 'amend' AND former ? 'hold_changed_at';
 
+-- The versions whose retention in the journal is one that this database has had too.
+CREATE TEMP TABLE seen_retention ON COMMIT DROP AS
+SELECT DISTINCT t.id FROM later.version t JOIN own_version USING (id) JOIN change c ON c.body ->> 'id' = t.id::text
+ WHERE c.kind IN ('put', 'complete', 'amend') AND t.lock_mode = 'GOVERNANCE'
+   AND (coalesce(c.body -> 'set', c.body) ->> 'lock_until')::timestamptz = t.lock_until;
+
 -- In both. The columns that were changed here stay, and the stronger lock wins.
 INSERT INTO incoming
 SELECT result.*, place.id IS NULL, false
   FROM version v JOIN later.version t USING (id) LEFT JOIN own_version own USING (id)
-  LEFT JOIN own_location place USING (id) LEFT JOIN moved_there USING (id),
+  LEFT JOIN own_location place USING (id) LEFT JOIN moved_there USING (id) LEFT JOIN seen_retention seen USING (id),
   LATERAL (SELECT to_jsonb(v) AS ours, to_jsonb(t) AS theirs) sides,
   jsonb_populate_record(NULL::version, theirs || coalesce((
       SELECT jsonb_object_agg(key, value) FROM jsonb_each(ours) AS one (key, value)
@@ -53,7 +59,9 @@ SELECT result.*, place.id IS NULL, false
            WHEN one.key IN ('encryption', 'parts') AND v.encryption -> 'id' IS DISTINCT FROM t.encryption -> 'id'
                THEN place.id IS NOT NULL
            ELSE one.key = ANY (own.columns) OR one.key = 'is_null' AND NOT v.is_null END), '{}')
-      || CASE WHEN own.columns && '{lock_until,lock_hold}' THEN later.stronger_retention(ours, theirs)
+      || CASE WHEN 'lock_until' = ANY (own.columns) AND seen.id IS NULL THEN merged_retention(ours, theirs, now())
+              WHEN 'lock_until' = ANY (own.columns) THEN successive_retention(theirs, ours, now())
+              WHEN 'lock_hold' = ANY (own.columns) THEN successive_retention(ours, theirs, now())
               ELSE '{}' END
       || CASE WHEN t.lock_hold AND NOT v.lock_hold AND NOT EXISTS (
                   SELECT FROM replaced_hold h WHERE h.id = t.id AND h.changed_at IS NOT DISTINCT FROM t.hold_changed_at)

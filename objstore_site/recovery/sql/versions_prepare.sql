@@ -3,13 +3,6 @@
 CREATE FUNCTION later.is_locked(hold boolean, until timestamptz) RETURNS boolean LANGUAGE sql STABLE
     RETURN hold OR coalesce(until > now(), false);
 
--- The stronger retention of two versions, as columns: compliance before governance, then the longer.
-CREATE FUNCTION later.stronger_retention(one jsonb, other jsonb) RETURNS jsonb LANGUAGE sql STABLE
-    RETURN coalesce((
-        SELECT jsonb_build_object('lock_mode', it -> 'lock_mode', 'lock_until', it -> 'lock_until')
-          FROM (VALUES (one), (other)) both_sides (it) WHERE (it ->> 'lock_until')::timestamptz > now()
-         ORDER BY it ->> 'lock_mode', (it ->> 'lock_until')::timestamptz DESC LIMIT 1), '{}');
-
 -- The versions to insert or replace, and whether they take the journal's extents.
 CREATE TEMP TABLE incoming (LIKE version) ON COMMIT DROP;
 ALTER TABLE incoming ADD takes_extents boolean NOT NULL, ADD is_new boolean NOT NULL;

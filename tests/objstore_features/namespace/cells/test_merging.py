@@ -69,7 +69,7 @@ def test_locks_and_denials_win_on_either_side_and_conflicts_are_reported(east, w
         west.s3.put_object_retention(
             Bucket=bucket, Key="lifted", Retention={}, BypassGovernanceRetention=True
         )
-        compliance = retain(west, bucket, "retained", "COMPLIANCE", 1)
+        retain(west, bucket, "retained", "COMPLIANCE", 1)
         west.s3.put_bucket_policy(**denying(bucket, "secret"))
         west.s3.put_bucket_tagging(**tagged(bucket, "west"))
         assert fail_over(west, east, bucket)["buckets"] == 1
@@ -77,7 +77,7 @@ def test_locks_and_denials_win_on_either_side_and_conflicts_are_reported(east, w
         hold(east, bucket, "held-east", "ON")
         hold(east, bucket, "released", "OFF")
         delete(east, "released")
-        retain(east, bucket, "retained", "GOVERNANCE", 2)
+        compliance = retain(east, bucket, "retained", "GOVERNANCE", 2) | {"Mode": "COMPLIANCE"}
         east.s3.put_bucket_tagging(**tagged(bucket, "east"))
     wait_until_connected(east, west)
     wait_for_standby(bucket, east, west)

@@ -1,20 +1,28 @@
 """Which changes in the journal of a returning drive stop the store."""
 
 import json
+from unittest.mock import AsyncMock
 from uuid import UUID
 
 import pytest
+from django.contrib.auth.models import User
 
 from buckets import control
+from objstore_core.base import clock
+from objstore_core.django_helpers import statements
 from objstore_core.tenants import accounts
+from objstore_core.tenants.iam.external import ExternalAccount, IdentitySource
+from objstore_core.tenants.models import SecondFactor
 from storage_nodes.formats.shard_name import JournalName
 from storage_nodes.journal import files
 from storage_nodes.journal.format import START, Encoder, JournalHeader
+from tests.support.rebuilding import register
 from workers.handlers.journaling import returned_drive
 from workers.helpers.storage import run
 
 KNOWN, XID = 5, 100
 OURS, THEIRS = "our-bucket-id", str(UUID(int=1))
+LATER = "2100-01-01T02:00:00+02:00"
 PUT = {"kind": "put", "bucket": OURS, "body": {}}
 
 
@@ -49,7 +57,11 @@ class Returned:
 
 
 @pytest.fixture
-def returned(drives):
+def returned(drives, monkeypatch):
+    register(drives)
+    stores = {store.drive: store for store in drives.everything.values()}
+    monkeypatch.setattr(returned_drive, "_connect", AsyncMock())
+    monkeypatch.setattr(returned_drive, "HttpShardStore", lambda uuid, _: stores[uuid])
     tenant = accounts.create_tenant("returned").tenant
     bucket = control.create(tenant.id, "returned", region="r", documents={})
     return Returned(next(iter(drives.everything.values())), bucket)
@@ -107,3 +119,42 @@ def test_a_damaged_file_may_have_held_anything(returned, size):
     run(files.write({0: returned.store}, [0], JournalName(KNOWN + 1, 1, "jrn"), [bytes(size)]))
 
     assert returned.stops_the_store()
+
+
+@pytest.mark.parametrize(("change", "stops"), [(PUT, False), (row("api_token", "delete"), True)])
+def test_another_drives_copy_of_a_damaged_file_decides(returned, drives, change, stops):
+    run(files.write({0: returned.store}, [0], JournalName(KNOWN + 1, 1, "jrn"), [bytes(1000)]))
+    Returned([*drives.everything.values()][-1], returned.bucket).write(KNOWN + 1, change)
+
+    assert returned.stops_the_store() == stops
+
+
+@pytest.mark.parametrize(
+    ("table", "changed", "stops"),
+    [
+        ("auth_user", {"last_login": LATER}, False),
+        ("auth_user", {"last_login": LATER, "password": "new"}, True),
+        ("auth_user", {"username": "another", "date_joined": LATER}, False),
+        ("second_factor", {"last_step": 7}, False),
+        ("second_factor", {"recovery_digests": []}, True),
+        ("identity_account", {"as_of": LATER, "claims": {"jwt:jti": ["2"]}}, False),
+        ("identity_account", {"as_of": LATER, "groups": ["guests"]}, True),
+        ("account_user", {"revision": 10**6}, False),
+        ("account_user", {"suspended": True}, True),
+        ("account_user", {"id": THEIRS, "attached_policies": ["read"]}, False),
+    ],
+)
+def test_a_log_in_counts_only_if_it_revoked_something(returned, table, changed, stops):
+    login = User.objects.create(username="ann")
+    SecondFactor.objects.create(user=login, secret=b"s", recovery_digests=["code"])
+    ExternalAccount.objects.create(
+        id=UUID(int=9),
+        source=IdentitySource.objects.create(name="sso", kind="oidc", options={}),
+        user=accounts.find_user("returned"),
+        as_of=clock.now(),
+    )
+    present = json.loads(statements.one(f"SELECT to_jsonb(t)::text FROM {table} t LIMIT 1"))
+    returned.write(KNOWN + 1, row("iam_membership", "insert", user_id=THEIRS, group_id=THEIRS))
+    returned.write(KNOWN + 2, row(table, "update", **present | changed))
+
+    assert returned.stops_the_store() == stops
