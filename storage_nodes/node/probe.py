@@ -49,6 +49,12 @@ def responsive(paths: Iterable[Path]) -> list[Path]:
     return [path for path in paths if path not in failed]
 
 
+def wait_while_frozen(root: int) -> None:
+    """Block while the file system of this open drive holds back writes. It changes nothing."""
+    with suppress(OSError):  # the name is taken, but the kernel waits before it finds that out
+        os.mkdir(IDENTITY, dir_fd=root)
+
+
 def _error_numbers(paths: list[Path]) -> dict[Path, int | None]:
     """None for a path that hangs. One process tries them all, unless one of them is slow."""
     if len(paths) > 1 and (numbers := _result(*_start(paths), monotonic() + _TOGETHER_S)):
@@ -81,8 +87,7 @@ def _error_number(path: Path) -> int:
             with (path / IDENTITY).open("rb") as file:
                 os.posix_fadvise(file.fileno(), 0, 0, os.POSIX_FADV_DONTNEED)  # reach the disk
                 file.read()
-            with suppress(OSError):  # the name is taken, but a frozen file system waits first
-                (path / IDENTITY).mkdir()
+            wait_while_frozen(os.open(path, os.O_RDONLY))
     except OSError as error:
         return error.errno or errno.EIO
     return 0

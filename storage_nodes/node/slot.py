@@ -16,7 +16,7 @@ import msgspec
 
 from objstore_core.base.clock import monotonic
 from objstore_core.base.errors import DriveGone, InvalidArgument, StoreError
-from storage_nodes.node import added_drives
+from storage_nodes.node import added_drives, probe
 from storage_nodes.node.disk import CWD, Disk, OwnedFd
 from storage_nodes.node.drive import Drive, DriveLimits
 from storage_nodes.node.fence import Fence
@@ -105,7 +105,7 @@ class Slot:
         self.path = path
         self.uuid: UUID | None = None
         self.drive: Drive | None = None
-        self.reason = "The drive has not been checked yet."
+        self.reason = "The drive has not responded yet."
         self.page = Page()
         self.pool = ThreadPoolExecutor(_THREADS, thread_name_prefix=f"drive {path.name}")
         self._house = house
@@ -233,6 +233,7 @@ class Slot:
         identity = read_identity(root.fd, house.cluster)
         if any(other.uuid == identity.drive for other in house.slots if other is not self):
             raise DriveRefused(f"The drive {identity.drive} is served at another path already.")
+        probe.wait_while_frozen(root.fd)
         held = lock(root.fd)
         place = place_of(str(self.path))
         if place.root != _device_and_inode(root.fd):
