@@ -7,6 +7,7 @@ two, between two steps; until then it finishes the step it is in.
 from __future__ import annotations
 
 from collections.abc import Callable, Collection, Iterable
+from contextlib import suppress
 from datetime import timedelta
 from uuid import UUID
 
@@ -110,6 +111,9 @@ def pause_family(name: str, actor: str = "") -> None:
 def resume_family(name: str, actor: str = "") -> None:
     """Let a paused family go on."""
     _set(name, actor, "family.resume", paused=False)
+    if name in FAMILIES and FAMILIES[name].external:
+        with suppress(OSError):  # the next start must not pause it again
+            (config().home / notices.COPY_FILE).unlink()
     if not JobFamily.objects.filter(paused=True).exists():
         notices.post(config().home, notices.COPY, None)
     _told(1)

@@ -85,6 +85,12 @@ def is_enabled(config: Config) -> bool:
     return _remembered(config)[0] is not None
 
 
+def has_unknown_copy(config: Config, drives: Sequence[Path]) -> bool:
+    """Whether a drive has a copy that the remembered key does not open."""
+    known = _remembered(config)[0]
+    return any(content and not _open(content, known) for content in map(_read, drives))
+
+
 def update(config: Config, drives: Sequence[Path]) -> int:
     """Bring the copies up to date, and return how many of them were read back correctly."""
     if (known := _remembered(config)[0]) is None:

@@ -98,7 +98,8 @@ class Runner:
         self._roles = AvailableRoles()
         self._preparation: Preparation | None = None
         self._watcher: Watcher | None = None
-        self._may_restart_to_recover = False
+        self._started_outdated = False
+        self._compared_drives: set[Path] = set()
         self._stops = 0
         self._interruptible = False
         self._wakeup = -1
@@ -136,6 +137,7 @@ class Runner:
         terminal, home = self.terminal, self.home
         terminal.say(f"Starting the store in {home.path}")
         is_first_start = not home.credentials.exists()
+        self._watcher = Watcher(self.config)
         self._check_disks()
         self.servers = self.cluster or LocalServers.of(self.config, home)
         if self.servers.lack_programs():
@@ -160,7 +162,7 @@ class Runner:
         self._prepare_database(preparation)
         if remembered.follow_cluster(settings):
             preparation.plan = plan = self._plan_again(plan)
-        self._watcher = Watcher(self.config)
+        self._watcher.accept_current_state()
         self._launch(plan.nodes())
         terminal.step("nodes", f"{self.config.cluster.nodes} started")
         self._took_requests = True
@@ -170,7 +172,7 @@ class Runner:
         self._launch_background(background)
         started = "start on demand" if self.config.cluster.idle_s else "started"
         terminal.step("background", f"workers, console and metrics {started}")
-        self._may_restart_to_recover = OutdatedDatabase().message not in refusal
+        self._started_outdated = OutdatedDatabase().message in refusal
         if refusal:
             terminal.complain(refusal)
             return
@@ -232,12 +234,12 @@ class Runner:
 
     def _check_disks(self) -> None:
         """Before anything is formatted. A known drive that is missing is not created again."""
-        if relocation := copies.settle(self.home.path):
+        if relocation := copies.settle(self.home.path, self.drives):
             self.terminal.say(relocation)
-        responsive = probe.responsive(all_drives(self.home.path, self.drives))
-        repairs.repair(self.home, location.formatted(responsive, self.config.nodes.key_file))
+        self._compared_drives = self._present_drives()
+        repairs.repair(self.home, list(self._compared_drives))
         known = remembered_drives(self.home.path)
-        for path in (one for one in self.drives or known if one in responsive):
+        for path in probe.responsive(self.drives or known):
             if (path not in known or path.is_dir()) and (warning := system_disk.warning(path)):
                 self.terminal.say(warning)
 
@@ -337,13 +339,19 @@ class Runner:
             if signal_file.exists() and (news := self.cluster.merge.follow(self._is_outdated)):
                 self.terminal.step("database", news)
             return
-        if not (self._may_restart_to_recover and signal_file.exists()):
+        if not signal_file.exists():
             return
         signal_file.unlink()
+        if self._started_outdated and self._present_drives() <= self._compared_drives:
+            return  # another start would find the same
         is_single = membership.read(self.home.path) is None
         if is_single and self._is_outdated():
             self.terminal.step("database", "is older than the drives; restarting to recover")
             raise RestartNeeded
+
+    def _present_drives(self) -> set[Path]:
+        responsive = probe.responsive(all_drives(self.home.path, self.drives))
+        return set(location.formatted(responsive, self.config.nodes.key_file))
 
     def _is_outdated(self) -> bool:
         return OutdatedDatabase().message in _unready(self.config, timeout_s=10)

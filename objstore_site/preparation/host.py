@@ -12,17 +12,23 @@ from objstore_core.base.config import Config, environment
 from objstore_core.base.db.conninfo import Connection
 from objstore_core.base.errors import InvalidRequest
 from objstore_site.hosts import membership
-from objstore_site.keys import on_drives
+from objstore_site.keys import on_drives, resealing
 from objstore_site.local.drives import all_drives
 from objstore_site.local.home import Home
 from objstore_site.recovery import comparison
 from objstore_site.server import contents, record
-from objstore_site.startup import location
+from objstore_site.startup import location, watching
 from storage_nodes.cluster import holds, replacement
 from storage_nodes.journal.rebuild.directories import open_all
 from storage_nodes.models import Drive
 from storage_nodes.node import added_drives, mounts, probe
 from storage_nodes.node.mounts import Position
+
+_NEWER_KEYS = notices.Notice(
+    "Some secrets need a master key that this home lacks. The drives may have it.",
+    "Start once with the root password or passphrase that the store last had.",
+    is_critical=True,
+)
 
 
 def present_drives(config: Config, given: Sequence[Path] = ()) -> list[Path]:
@@ -36,6 +42,8 @@ def restore_home(config: Config, given: Sequence[Path]) -> Iterator[str]:
     drives = present_drives(config, given)
     if on_drives.fetch(config, drives):
         yield "The home lacked keys, which were taken from the drives."
+    elif on_drives.is_enabled(config) and on_drives.has_unknown_copy(config, drives):
+        yield "Some drives have the keys under another secret than this home last used."
     theirs, own = location.newest(present_drives(config, given)), location.read(config.home)
     if theirs is None or (own and own.generation >= theirs.generation):
         return
@@ -88,6 +96,9 @@ def take_in_new_disks(config: Config, *, actor: str) -> Iterator[str]:
     recorded = location.newest([config.home, *present])
     # If most disks are empty, the wrong volumes were mounted, and new data must not go there.
     may_replace = 2 * len(missing) <= in_use.count() and not holds.refuses_requests()
+    run = Home(config.home).run
+    for name in (watching.MISSING_FILE, watching.RETRY_FILE):
+        (run / name).unlink(missing_ok=True)
     for path, drive in missing.items():
         before = recorded.drives.get(str(path)) if recorded else None
         reason = f"{failures[path]}." if path in failures else ""
@@ -100,6 +111,8 @@ def take_in_new_disks(config: Config, *, actor: str) -> Iterator[str]:
                 continue
             except InvalidRequest as error:
                 reason = f"{error.message}."
+                (run / watching.RETRY_FILE).touch()
+        (run / watching.MISSING_FILE).touch()
         yield " ".join(replacement.advice(drive.pk, drive.path, Drive.State.GONE, reason))
 
 
@@ -128,7 +141,9 @@ def save(config: Config) -> None:
         has_other_hosts=not is_alone(config),
     )
     location.write(home.path, drives, current)
-    notices.post(home.path, notices.KEYS, on_drives.maintain(config, drives))
+    are_newer = on_drives.has_unknown_copy(config, drives) and resealing.count()["unreadable"]
+    notice = _NEWER_KEYS if are_newer else on_drives.maintain(config, drives)
+    notices.post(home.path, notices.KEYS, notice)
 
 
 def _is_new_disk(home: Path, path: Path, before: Position | None) -> bool:

@@ -1,4 +1,4 @@
-"""Keeps the first start of a copy from changing the original's tiers, replicas and backups."""
+"""Keeps a copy from changing the original's tiers, replicas and backups."""
 
 from __future__ import annotations
 
@@ -7,8 +7,8 @@ from objstore_core.base.config import Config
 from objstore_core.base.errors import ConfigurationError
 from objstore_core.django_helpers import statements
 from objstore_core.jobs import control
+from objstore_core.jobs.models import JobFamily
 from objstore_site.preparation import host
-from objstore_site.startup.copies import NEW_COPY_FILE
 
 # The job types that write to other systems, by a query for whether the store has such a system.
 _JOB_TYPES = {
@@ -21,8 +21,8 @@ _JOB_TYPES = {
 
 
 def isolate(config: Config, *, actor: str) -> None:
-    """Pause those job types, if the runner has found that this home is a new copy."""
-    marker = config.home / "run" / NEW_COPY_FILE
+    """Pause those job types, if this home is a copy. A restore may have resumed them."""
+    marker = config.home / notices.COPY_FILE
     if not marker.exists():
         return
     start = f"This store is a copy of the one in {marker.read_text()}"
@@ -42,4 +42,11 @@ def isolate(config: Config, *, actor: str) -> None:
             f" {', '.join(sorted(paused))}.",
         )
         notices.post(config.home, notices.COPY, notice)
-    marker.unlink()
+    else:
+        marker.unlink()
+
+
+def shares_backups(config: Config) -> bool:
+    """Whether this running store is a copy whose backups would go to the original's destination."""
+    is_copy = notices.COPY in notices.read(config.home)
+    return is_copy and JobFamily.objects.filter(name="backup", paused=True).exists()

@@ -40,6 +40,8 @@ from storage_nodes.node import history_mark
 
 log = logging.getLogger(__name__)
 
+# In the marker of a copied database that could not be rebuilt yet.
+_COMPARED = "compared"
 _AUDIT = "INSERT INTO audit (actor, action, subject, detail) VALUES ('start', %s, 'automatic', %s)"
 _IS_IN_USE = """
 SELECT FROM pg_stat_activity WHERE datname = current_database() AND pid <> pg_backend_pid()
@@ -55,6 +57,7 @@ class Recovery:
         self._home = Home(config.home)
         self._is_embedded = host.is_embedded(config, config.database.url)
         self._copied = config.home / database_files.COPIED_FILE
+        self._is_new_copy = self._copied.exists() and self._copied.read_text() != _COMPARED
 
     def run(self, damage: str = "") -> None:
         """`damage` says why the embedded database cannot be used.
@@ -62,6 +65,9 @@ class Recovery:
         Raises `ConfigurationError` if the store is left without a database. If the database merely
         stays as it was, a notice says why.
         """
+        data = self._home.database
+        for former in sorted(data.parent.glob(f"{data.name}.before-recovery-*")):
+            self._release(former, is_verified=False)
         if not damage:
             try:
                 self._recover()
@@ -71,7 +77,9 @@ class Recovery:
                 damage = " ".join(str(error).split())
         if damage:
             self._replace_damaged(damage)
-        self._copied.unlink(missing_ok=True)
+        if self._is_new_copy and self._drives and self._copied.exists():
+            self._copied.write_text(_COMPARED)
+            self._say("The database is a copy of a running one. The next start tries a rebuild.")
 
     def _recover(self) -> None:
         with self._database() as connection:
@@ -81,7 +89,7 @@ class Recovery:
                 return
             is_replaceable = self._copied.exists() and self._journal_all(connection)
             is_needed = host.needs_recovery(self._config, connection, self._drives)
-            is_needed |= self._copied.exists() and host.is_alone(self._config)
+            is_needed |= self._is_new_copy and host.is_alone(self._config)
         if not (is_replaceable and self._replace_copy()) and is_needed and self._drives:
             self._merge()
 
@@ -134,6 +142,7 @@ class Recovery:
             raise ConfigurationError(
                 f"{cause} It cannot be rebuilt safely. {error.message} The command is `{command}`."
             ) from None
+        self._copied.unlink(missing_ok=True)
         self._say(
             f"{cause} Rebuilt it from {counted(result.drives_found, 'drive')}, with"
             f" {counted(result.rows['version'], 'version')}, up to {result.reached}."
@@ -145,7 +154,7 @@ class Recovery:
     def _accepts_gaps(self) -> bool:
         """In a copy, a drive that was copied late knows of journal files that came too late."""
         marks = (path / history_mark.FILE for path in self._drives)
-        if not (self._copied.exists() or any(map(database_files.was_copied, marks))):
+        if not (self._is_new_copy or any(map(database_files.was_copied, marks))):
             return False
         directories = open_all(self._drives)[0]
         recorded, journal = location.newest(self._drives), history.find(directories)
@@ -226,7 +235,8 @@ class Recovery:
 def _require_enough_drives(connection: Connection, result: Report) -> None:
     """A few drives may be just those that had dropped out, with a journal of that time."""
     [(known,)] = connection.execute("SELECT count(*) FROM drive WHERE state <> 'removed'")
-    if 2 * result.drives_found < known and result.versions_unreadable:
+    may_lack_journal = known - result.drives_found >= ENOUGH
+    if 2 * result.drives_found < known and (may_lack_journal or result.versions_unreadable):
         raise ConfigurationError(
             f"Only {result.drives_found} of {known} drives are here. Mount the others, or rebuild"
             " without them."

@@ -18,6 +18,7 @@ _HOME_ENTRIES = (
     "run", "logs", "keys", "drives", "nodes", "tmp", "ha", "etcd", "etcd.*", "leases",
     "leases.*", "witness", "postgresql", "postgresql.*", "backup-scratch-*", "failpoints*",
     "credentials.json", "drives.json", "backup-*destination.json", record.FILE, "location.json",
+    "copy-of",
 )  # fmt: skip
 _SIGNS_OF_A_HOME = (record.FILE, "run/runner.lock", "keys/node.key", "keys/host.json")
 _LITTER = (

@@ -2,6 +2,7 @@
 
 from __future__ import annotations
 
+import errno
 import os
 import re
 from collections.abc import Sequence
@@ -11,7 +12,9 @@ from pathlib import Path
 
 from objstore_core.base.config import Config
 from objstore_core.base.errors import ConfigurationError
+from objstore_core.base.io.files import replace_durably
 from objstore_core.base.namespace import JOINED_FILE
+from objstore_core.base.notices import COPY_FILE
 from objstore_site import locks
 from objstore_site.local import database_path
 from objstore_site.local.drives import all_drives, remember_drives, remembered_drives
@@ -19,8 +22,6 @@ from objstore_site.startup import location
 from storage_nodes.node import added_drives, probe
 from storage_nodes.node.identity import IDENTITY
 
-# In `run`, until the preparation has paused the jobs that would reach the original's services.
-NEW_COPY_FILE = "new-copy"
 _DATA_DIRECTORY = re.compile(r'"-D" "(.+?)/postgresql(/data)?"')
 
 
@@ -38,7 +39,8 @@ def find(home: Path) -> Relocation | None:
     former, real = _former_home(home), Path(os.path.realpath(home))
     if former is None or former == real:
         return None
-    is_responsive = not probe.failures([former])
+    # Another user's home cannot be listed, but its files can be looked for.
+    is_responsive = probe.failures([former]).get(former) in (None, os.strerror(errno.EACCES))
     if is_responsive and _same(former, home):
         return None
     recorded = location.read(home)
@@ -106,18 +108,35 @@ def refuse_shared_servers(config: Config) -> None:
         raise ConfigurationError(f"{start} needs a PostgreSQL and a Redis of its own. {end}")
 
 
-def settle(home: Path) -> str:
+def settle(home: Path, given: Sequence[Path] = ()) -> str:
     """Record the new drive paths in a locked home. Returns what happened, if anything did."""
     if (found := find(home)) is None:
-        return ""
+        return _settle_without_home(home, given)
     if found.is_copy:
-        (home / "run" / NEW_COPY_FILE).write_text(str(found.former))
+        replace_durably(home / COPY_FILE, str(found.former))
     if remembered := remembered_drives(home):
         remember_drives(home, [found.drives.get(path, path) for path in remembered])
     for state in home.glob("nodes/*/"):
         if added := added_drives.read(state):
             added_drives.replace(state, [found.drives.get(path, path) for path in added])
     return f"This store was {'copied' if found.is_copy else 'moved'} from {found.former}."
+
+
+def _settle_without_home(home: Path, given: Sequence[Path]) -> str:
+    """A new home on copies of the drives is a copy too."""
+    if location.read(home) is not None:
+        return ""
+    present = location.formatted(probe.responsive(all_drives(home, given)))
+    if (recorded := location.newest(present)) is None:
+        return ""
+    cluster = location.cluster_of(present[0] / IDENTITY)
+    for path in probe.responsive(map(Path, recorded.drives)):
+        is_other = not any(_same(path, own) for own in present)
+        is_added = any(str(path) in paths for paths in recorded.added_drives.values())
+        if is_other and not is_added and location.cluster_of(path / IDENTITY) == cluster:
+            replace_durably(home / COPY_FILE, recorded.home.path)
+            return f"These drives were copied from the store in {recorded.home.path}."
+    return ""
 
 
 def _refuse_drives_of(owner: Path, home: Path, present: Sequence[Path]) -> None:

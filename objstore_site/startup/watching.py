@@ -6,11 +6,16 @@ import os
 import select
 from contextlib import suppress
 from pathlib import Path
+from time import monotonic
 
 from objstore_core.base.config import Config
 from objstore_site.startup import location
 from storage_nodes.node import mounts
 from storage_nodes.node.disk import OwnedFd
+
+# In `run`, while a drive is missing, and while an empty disk in its place cannot be formatted.
+MISSING_FILE, RETRY_FILE = "drives-missing", "drives-retry"
+_FIRST_RETRY_S, _LAST_RETRY_S = 5.0, 300.0
 
 
 class Watcher:
@@ -22,15 +27,30 @@ class Watcher:
         self._table = OwnedFd(os.open(mounts.TABLE, os.O_RDONLY))
         self._poller = select.poll()
         self._poller.register(self._table.fd, select.POLLPRI)
+        self._retry_s, self._retried = _FIRST_RETRY_S, monotonic()
+        self.accept_current_state()
+
+    def accept_current_state(self) -> None:
+        """After the start's own preparation, which changes these files too."""
         self._mounts, self._times = self._drive_mounts(), self._modified()
 
     def has_changed(self) -> bool:
         """Whether, since the last call, a drive was mounted or added or a key was rotated."""
         before = self._mounts, self._times
-        if self._poller.poll(0):
-            self._mounts = self._drive_mounts()
+        if has_mounted := bool(self._poller.poll(0)):
+            self._mounts, self._retry_s = self._drive_mounts(), _FIRST_RETRY_S
         self._times = self._modified()
-        return before != (self._mounts, self._times)
+        # A new file system may have the device and the options of the former one.
+        may_be_new = has_mounted and (self._home / "run" / MISSING_FILE).exists()
+        return may_be_new or before != (self._mounts, self._times) or self._is_retry_due()
+
+    def _is_retry_due(self) -> bool:
+        """A fresh file system often gets its owner only after it is mounted."""
+        is_early = monotonic() < self._retried + self._retry_s
+        if is_early or not (self._home / "run" / RETRY_FILE).exists():
+            return False
+        self._retry_s, self._retried = min(2 * self._retry_s, _LAST_RETRY_S), monotonic()
+        return True
 
     def _drive_mounts(self) -> list[mounts.Mount]:
         recorded, table = location.read(self._home), mounts.table()

@@ -49,6 +49,11 @@ def responsive(paths: Iterable[Path]) -> list[Path]:
     return [path for path in paths if path not in failed]
 
 
+def forget() -> None:
+    """Try the paths that hung again, because another disk may be mounted there now."""
+    change_environment({_VARIABLE: None})
+
+
 def wait_while_frozen(root: int) -> None:
     """Block while the file system of this open drive holds back writes. It changes nothing."""
     with suppress(OSError):  # the name is taken, but the kernel waits before it finds that out

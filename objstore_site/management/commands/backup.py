@@ -41,6 +41,7 @@ from objstore_features.backup.postgres import primary as primaries
 from objstore_site.failover.site import Site
 from objstore_site.local.complaint import Complaint
 from objstore_site.management.commands.rebuild import home_drives
+from objstore_site.preparation import new_copy
 from objstore_site.recovery import last_changes, report, restore
 from objstore_site.recovery import lost_database as recovery
 from objstore_site.recovery.cluster import DAMAGE_FOUND, FromBackup, flush_journal
@@ -103,6 +104,7 @@ class Command(NounCommand):
         if not config().database.url:
             raise CommandError(f"No store is running in {config().home}. Start it first.")
         restore.refuse_other_owner(servers_file(config().home))
+        _refuse_in_copy()
         entry = base_backup.create(_never_stop)
         audit.record(ACTOR, "backup.create", entry.id)
         if options["json"]:
@@ -152,6 +154,7 @@ class Command(NounCommand):
         with _destination(options, is_running=is_running) as destination:
             if not is_running:
                 return self._verify(destination, options)
+            _refuse_in_copy()
             with (
                 primaries.connect() as primary,
                 primary.lock(maintenance.LOCK, _never_stop, base_backup.LOCK_WAIT_S) as is_held,
@@ -337,3 +340,11 @@ def _describe(result: restore.Restored) -> str:
     return "\n".join(
         [*lines, *details, *warning, "Start the store, then run `objstore cluster verify`."]
     )
+
+
+def _refuse_in_copy() -> None:
+    if new_copy.shares_backups(config()):
+        raise CommandError(
+            "This store is a copy, and would change the original's backups. If it replaces the"
+            " original, first run `objstore jobs resume --family backup`."
+        )

@@ -4,11 +4,13 @@ from typing import Any
 
 from django.core.management.base import CommandError
 
+from objstore_core.base.config import config
 from objstore_core.base.errors import StoreError
 from objstore_core.django_helpers.commands import StoreCommand
 from objstore_features.activity import daily
 from objstore_features.backup import archiver
 from objstore_features.backup.models import BackupState
+from objstore_site.preparation import new_copy
 from workers.handlers.journaling.journal_flush import flush
 
 
@@ -23,7 +25,7 @@ class Command(StoreCommand):
             raise CommandError(f"The journal cannot be flushed. {why}")
         self.stdout.write("The journal is up to date.")
         # So that a stopped store can be restored up to its last commit.
-        if BackupState.objects.exclude(chain="").exists():
+        if BackupState.objects.exclude(chain="").exists() and not new_copy.shares_backups(config()):
             try:
                 archiver.archive_new_wal(lambda: None)
             except (StoreError, OSError) as error:

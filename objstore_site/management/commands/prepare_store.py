@@ -44,6 +44,7 @@ from objstore_site.preparation import (
 )
 from objstore_site.preparation.first_credentials import ACTOR, ADMIN
 from storage_nodes.cluster import default_policy, holds
+from storage_nodes.node import probe
 from storage_nodes.policy import policy
 
 __all__ = ["ACTOR", "ADMIN", "Command"]
@@ -84,6 +85,8 @@ class Command(StoreCommand):
         paths = validate_drives(current.home, options["drives"])
         stage = options["stage"]
         home.warnings.unlink(missing_ok=True)
+        if stage is Stage.REFRESH:
+            probe.forget()
         if stage is not None:
             _warn(home, host.restore_home(current, paths))
         if stage is Stage.RECOVER:

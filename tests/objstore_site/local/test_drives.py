@@ -14,7 +14,6 @@ from objstore_core.jobs.models import JobFamily
 from objstore_core.tenants.models import Audit, Tenant
 from objstore_site.local.drives import remembered_drives
 from objstore_site.local.home import Home
-from objstore_site.startup.copies import NEW_COPY_FILE
 from storage_nodes.cluster import default_policy
 from storage_nodes.models import DefaultPolicy, Drive
 from storage_nodes.policy import policy
@@ -169,13 +168,17 @@ def test_a_replaced_drive_stays_known_and_a_working_one_is_not_replaced(home):
 
 def test_a_new_copy_leaves_the_originals_backups_alone_until_it_is_told(home):
     prepare("a")
-    (home / "run" / NEW_COPY_FILE).write_text("/srv/original")
+    (home / notices.COPY_FILE).write_text("/srv/original")
 
     with override(backup={"destination": "/mnt/backups"}):
+        prepare("a")
+        JobFamily.objects.all().delete()  # as a restore to an earlier time does
         prepare("a")
 
     paused = sorted(JobFamily.objects.filter(paused=True).values_list("name", flat=True))
     assert (paused, list(notices.read(home))) == (["backup", "backup_wal"], [notices.COPY])
+    with pytest.raises(CommandError, match="original's backups"):
+        run("backup", "create")
     for name in paused:
         run("jobs", "resume", "--family", name)
-    assert notices.read(home) == {}
+    assert (notices.read(home), (home / notices.COPY_FILE).exists()) == ({}, False)

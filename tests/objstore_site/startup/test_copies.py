@@ -80,3 +80,13 @@ def test_the_golden_record_is_read_and_written_unchanged(tmp_path):
     location.write(tmp_path, [tmp_path / "drive"], location.read(tmp_path))
 
     assert (tmp_path / "drive" / location.FILE).read_bytes() == golden.read_bytes()
+
+
+@pytest.mark.parametrize(("how", "is_copy"), [(shutil.copytree, True), (shutil.move, False)])
+def test_a_new_home_on_copied_drives_is_a_copy(tmp_path, how, is_copy):
+    stopped_store(tmp_path / "live", tmp_path / "home")
+    how(tmp_path / "live", tmp_path / "new")
+
+    copies.settle(tmp_path, drives_in(tmp_path / "new"))
+
+    assert (tmp_path / "copy-of").exists() == is_copy
