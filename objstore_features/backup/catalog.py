@@ -219,7 +219,8 @@ def _follow_wal(entry: Entry, histories: list[list[Span]], ranges: list[WalRange
         reached = max(reached, end)
         # What a failover cut off does not count.
         if one.is_current and end == one.end:
-            until = max(manifest.finished, one.at)
+            was_set_back = until > latest_plausible(one.at)
+            until = max(manifest.finished if was_set_back else until, one.at)
     entry.spans = [span for span in spans if span.begin < reached]
     entry.until = until if reached >= manifest.end_lsn else None
 
