@@ -7,11 +7,13 @@ promised. Locks are merged in commits, so their rules are in `objects/sql/confli
 from __future__ import annotations
 
 import json
+from collections.abc import Iterable
 from typing import Any
 
 Policy = dict[str, Any]
 Row = dict[str, Any]
 
+MERGED_DENIALS = "merged-denials"
 # Table, column, and the value of that column which refuses access. That value wins, because
 # enabling something again is easy, while a leaked credential does its harm at once.
 SWITCHES = (
@@ -89,6 +91,22 @@ def restricted_columns(table: str, winner: Row, loser: Row) -> Row:
         if policy := _text_with_denials(own, other) if own else other:
             found |= {"policy": policy, "policy_source": ""}
     return {name: value for name, value in found.items() if value is not None}
+
+
+def with_attached_denials(winner: Row, loser: Row, policies: Iterable[Row]) -> Row:
+    """`loser`, with the denials of the `policies` that only it has attached as an inline policy.
+
+    Attaching those to the winner would also grant what they allow, which it may have revoked.
+    """
+    arns = set(loser.get("attached_policies", ())) - set(winner.get("attached_policies", ()))
+    named = {(str(loser["tenant_id"]), arn.rpartition("/")[2].lower()) for arn in arns}
+    inline = dict(loser.get("inline_policies", {}))
+    for policy in policies:
+        if (str(policy["tenant_id"]), policy["name"].lower()) in named:
+            document = policy["versions"][policy["default_version"]].get("document")
+            if text := _text_with_denials(inline.get(MERGED_DENIALS), document):
+                inline[MERGED_DENIALS] = text
+    return loser | {"inline_policies": inline}
 
 
 def _inline_policies(winner: Row, loser: Row) -> Row | None:

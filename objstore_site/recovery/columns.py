@@ -82,6 +82,9 @@ def keep_denials(stage: Staged, table: str, loser: dict[str, Any]) -> None:
     theirs = f"jsonb_populate_record(NULL::{table}, %s) t"
     same = f"{stage.key(table, 'o')} = {stage.key(table)}"
     [(own,)] = stage.run(f"SELECT to_jsonb(o) FROM {table} o, {theirs} WHERE {same}", Jsonb(loser))
+    if loser.get("attached_policies"):
+        policies = [row for (row,) in stage.run("SELECT to_jsonb(p) FROM later.iam_policy p")]
+        loser = conflict_rules.with_attached_denials(own, loser, policies)
     if changes := conflict_rules.restricted_columns(table, own, loser):
         listed = ", ".join(f"{name} = t.{name}" for name in changes)
         stage.run(f"UPDATE {table} o SET {listed} FROM {theirs} WHERE {same}", Jsonb(own | changes))

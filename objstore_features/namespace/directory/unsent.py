@@ -21,6 +21,7 @@ from objstore_features.namespace.transport.calls import operation
 
 # Cells are added and removed only with the directory that is in office.
 _TABLES = [one for one in tables.IDENTITIES if not one.name.startswith("namespace_")]
+_POLICIES = Table("iam_policy")
 
 
 class Change(NamedTuple):
@@ -74,13 +75,17 @@ def apply(cell: str, changes: list[Change], *, is_successor: bool) -> None:
     statements.changed("SET CONSTRAINTS ALL IMMEDIATE")
     order = {table.name: number for number, table in enumerate(_TABLES)}
     known = [one for one in changes if one.table in order]
+    sent = {one.key: one.row for one in known if one.table == _POLICIES.name and one.row}
+    policies = list((_by_key(_POLICIES, tables.read(_POLICIES)) | sent).values())
     for change in sorted(known, key=lambda one: order[one.table] * (1 if one.row else -1)):
         is_contested = not is_known or (change.table, change.key) in own
         if change.is_logged or not is_contested:
-            _take_one(cell, _TABLES[order[change.table]], change, is_contested)
+            _take_one(cell, _TABLES[order[change.table]], change, is_contested, policies)
 
 
-def _take_one(cell: str, table: Table, change: Change, is_contested: bool) -> None:
+def _take_one(
+    cell: str, table: Table, change: Change, is_contested: bool, policies: list[Row]
+) -> None:
     present = next(iter(tables.read(table, [change.key])), None)
     if present == change.row or (present is None and (is_contested or not change.is_insert)):
         return
@@ -92,7 +97,8 @@ def _take_one(cell: str, table: Table, change: Change, is_contested: bool) -> No
     assert wanted is not None
     wanted = wanted | conflict_rules.switched_off(table.name, change.row, present or wanted)
     if change.row and is_contested:
-        wanted |= conflict_rules.restricted_columns(table.name, wanted, change.row)
+        loser = conflict_rules.with_attached_denials(wanted, change.row, policies)
+        wanted |= conflict_rules.restricted_columns(table.name, wanted, loser)
     is_written = wanted == present or _attempt({table.name: [wanted]}, {})
     if (not is_written or wanted != change.row) and table.name != "iam_session":
         name = wanted.get("name") or wanted.get("username") or change.key

@@ -229,3 +229,17 @@ def test_policies_in_the_directory(holders):
         unsent.apply("west", changes, is_successor=False)
 
     check_identities()
+
+
+def test_the_directory_keeps_only_the_denials_of_a_policy_that_the_loser_attached(holders):
+    user, managed = (model.objects.get(name="case-0") for model in (AccountUser, ManagedPolicy))
+    ManagedPolicy.objects.filter(pk=managed.pk).update(versions={"v1": {"document": text("aX")}})
+    [row] = tables.read(tables.Table("account_user"), [str(user.id)])
+    row["attached_policies"] = [managed.arn]
+    attachment = unsent.Change("account_user", row["id"], row, False, True)
+
+    for _ in range(2):
+        unsent.apply("west", [attachment], is_successor=False)
+
+    user.refresh_from_db()
+    assert (user.attached_policies, letters(user.inline_policies["merged-denials"])) == ([], "X")
