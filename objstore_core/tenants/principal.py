@@ -17,7 +17,7 @@ from uuid import UUID
 
 from objstore_core.base import clock
 from objstore_core.base.errors import InvalidToken
-from objstore_core.tenants.policy.login_keys import LOGIN_NAME
+from objstore_core.tenants.policy.login_keys import FOLDER_NAME, LOGIN_NAME
 from objstore_core.tenants.policy.statements import EVERYONE, Policy
 from objstore_core.tenants.policy.tags import tag_keys
 
@@ -228,7 +228,7 @@ def _condition_keys(
         "sts:authentication": ("true" if session else "false",),
         **tag_keys("aws:principaltag", tags),
     }
-    keys |= {LOGIN_NAME: keys["aws:username"], **person_keys}
+    keys |= {LOGIN_NAME: keys["aws:username"], FOLDER_NAME: keys["aws:username"], **person_keys}
     if session is not None:
         keys |= session.claims
         keys |= {"aws:multifactorauthpresent": ("false",), **mfa_keys(session.claims)}

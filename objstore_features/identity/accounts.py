@@ -81,7 +81,7 @@ def update(account: ExternalAccount, person: Person, *, force: bool = False) -> 
     renames.note_person(account.source, person)
     before = _values(account)
     _copy(person, account)
-    if account.state == State.DEPARTED:
+    if account.state == State.DEPARTED or (_has_stale_groups(account) and not person.problems):
         account.state = State.UNMAPPED
     if is_oidc or _values(account) != before:
         account.as_of = person.as_of
@@ -96,6 +96,15 @@ def mark_departed(account: ExternalAccount) -> None:
     """Revoke everything of a person who has left, under the lock."""
     if account.state != State.DEPARTED:
         account.state, account.as_of = State.DEPARTED, clock.now()
+        account.save()
+        local_rows.record(account, "state", state=account.state)
+    reconcile(account)
+
+
+def mark_unconfirmed(account: ExternalAccount) -> None:
+    """Suspend a person until the directory shows all their groups again, under the lock."""
+    if account.state not in (State.UNCONFIRMED, State.DEPARTED):
+        account.state = State.UNCONFIRMED
         account.save()
         local_rows.record(account, "state", state=account.state)
     reconcile(account)
@@ -179,10 +188,14 @@ def _move(account: ExternalAccount, tenant_id: UUID) -> None:
     account.user.save(update_fields=["suspended"])
 
 
+def _has_stale_groups(account: ExternalAccount) -> bool:
+    return account.source.kind == "ldap" and account.state == State.UNCONFIRMED
+
+
 def _obstacle(account: ExternalAccount) -> str | None:
     days = account.source.options.get("confirm_days")
-    if account.state == State.DEPARTED:
-        return State.DEPARTED
+    if account.state == State.DEPARTED or _has_stale_groups(account):
+        return account.state
     if not account.source.enabled:
         return State.SOURCE_DISABLED
     if days and clock.now() - account.as_of > timedelta(days=days):

@@ -8,6 +8,7 @@ from __future__ import annotations
 
 import logging
 from collections.abc import Callable, Iterator
+from datetime import timedelta
 from functools import partial
 from typing import TYPE_CHECKING, TypeVar
 
@@ -31,6 +32,8 @@ log = logging.getLogger(__name__)
 
 # From this many on, the absence of more than half of the known people needs a confirmation.
 MASS_DEPARTURE = 5
+# How long the last known groups stand in for those that cannot be read.
+GROUPS_GRACE = timedelta(hours=4)
 _PER_CONNECTION = 50
 _DEPARTED = ExternalAccount.State.DEPARTED
 
@@ -123,9 +126,28 @@ class Synchronization:
             groups = {name: ids.get(name, "") for name in account.groups}
             return found.describe(present[account], groups, believes_empty=self._force)
 
+        complete = set()
         for account, person in self._ask_each(list(present), describe):
+            if not person.problems:
+                complete.add(account)
             self._problems += person.problems
             self._change(account, partial(accounts.update, person=person, force=self._force))
+            yield
+        yield from self._limit_stale_groups(list(present), complete)
+
+    def _limit_stale_groups(
+        self, present: list[ExternalAccount], complete: set[ExternalAccount]
+    ) -> Iterator[None]:
+        """A successful pass confirms everybody. While passes fail, `as_of` confirms one person."""
+        failing = SyncStatus.objects.filter(source=self._source).exclude(error="").first()
+        if failing is None or not self._problems:
+            return
+        for account in present:
+            age = clock.now() - max(account.as_of, failing.succeeded or account.as_of)
+            if account in complete and age > GROUPS_GRACE / 4:
+                self._source.accounts.filter(pk=account.pk).update(as_of=clock.now())
+            elif age > GROUPS_GRACE:
+                self._change(account, accounts.mark_unconfirmed)
             yield
 
     def _ask_each(

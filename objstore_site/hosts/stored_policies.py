@@ -20,7 +20,7 @@ from objstore_core.tenants.models import AccountUser
 from objstore_core.tenants.policy import variables
 from objstore_site.hosts.findings import Finding
 
-FIX = "Correct the policy and save it again. Until then, that statement does not work as written."
+FIX = "Correct the policy and save it again. Until then, the statement has its strictest meaning."
 
 
 def check(config: Config) -> Iterator[Finding]:

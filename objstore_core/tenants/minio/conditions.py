@@ -14,6 +14,7 @@ from objstore_core.tenants.policy.patterns import no_context
 Conditions = dict[str, dict[str, Any]]
 
 _USER_NAME_KEYS = {"aws:userid": "aws:username", "ldap:username": login_keys.LOGIN_NAME}
+_VARIABLES = _USER_NAME_KEYS | {"ldap:username": login_keys.FOLDER_NAME}
 _USER_NAME_VARIABLE = re.compile(r"\$\{(aws:userid|ldap:username)\}")
 # MinIO gives these the empty string when a request lacks them.
 _NEVER_ABSENT = ("s3:versionid", "aws:referer", "aws:useragent")
@@ -25,7 +26,7 @@ class NeverHolds(Exception):
 
 def with_our_variables(text: str) -> str:
     """The text with MinIO's variables for the user's name replaced by ours."""
-    return _USER_NAME_VARIABLE.sub(lambda found: f"${{{_USER_NAME_KEYS[found[1]]}}}", text)
+    return _USER_NAME_VARIABLE.sub(lambda found: f"${{{_VARIABLES[found[1]]}}}", text)
 
 
 def translate(element: object) -> tuple[Conditions, list[str]]:

@@ -20,6 +20,10 @@ DN_KEYS = ("ldap:user", "ldap:groups")
 KEYS = frozenset({*JWT_KEYS, *DN_KEYS, "ldap:username"})
 # What `ldap:username` means in a MinIO policy, where it is also the name of a local user.
 LOGIN_NAME = "objstore:loginname"
+# The same as a variable. MinIO has no local users beside a directory. Here, both can have one name,
+# and the folder belongs to the one whose user has it.
+FOLDER_NAME = "objstore:foldername"
+_USER_NAME = re.compile(r"[\w+=,.@-]{1,64}", re.ASCII)
 
 # Condition keys as they are stored. None is a value that cannot be known.
 Stored = dict[str, list[str] | None]
@@ -49,13 +53,15 @@ def of_token(claims: Mapping[str, Any]) -> Stored:
 
 def of_account(account: Mapping[str, Any]) -> Stored:
     """The keys of a person, given their account's columns and the `kind` of their source."""
-    subject, groups, name = [account["subject"]], account["groups"], [account["name"]]
+    subject, groups = [account["subject"]], account["groups"]
     if account["kind"] == "ldap":
+        name = None if "/" in account["name"] else [account["name"]]
         return {
             "ldap:user": subject,
             "ldap:groups": groups,
             "ldap:username": name,
             LOGIN_NAME: name,
+            **({} if _USER_NAME.fullmatch(account["name"]) else {FOLDER_NAME: name}),
         }
     # Release 0.4.0 did not record claims, so the others are unknown until the next log-in.
     recorded: Stored = account["claims"]

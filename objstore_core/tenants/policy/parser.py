@@ -5,13 +5,15 @@ from __future__ import annotations
 import json
 import re
 from collections.abc import Callable, Mapping
+from dataclasses import replace
 from typing import Any
 
 from objstore_core.base.errors import MalformedPolicy, MalformedPolicyDocument
 from objstore_core.tenants.policy.conditions import parse_conditions
+from objstore_core.tenants.policy.fail_closed import strictest
 from objstore_core.tenants.policy.patterns import Patterns
 from objstore_core.tenants.policy.statements import EVERYONE, Decision, Policy, Statement
-from objstore_core.tenants.policy.variables import problems
+from objstore_core.tenants.policy.variables import of_statement, problems
 from objstore_core.tenants.policy.vocabulary import ACTIONS, TABLE_ACTIONS
 
 VERSIONS = ("2012-10-17", "2008-10-17")
@@ -182,9 +184,9 @@ def _compile(document: Any, source: str, *, strict: bool, bucket: str | None = N
                 raise ValueError(f"statement {position + 1}: {error}") from None
             decision = _decision(given, source, position)
             known = {name: given[name] for name in given.keys() & _ELEMENTS - {"Condition", "Sid"}}
-            unconditional = _statement(known, decision, False, None)
-            if not decision.allowed:
-                statements.append(unconditional)
+            _as_written(known, decision, False, None)  # raises if even this is malformed
+            if not decision.allowed and (denial := strictest(known, are_expanded=variables)):
+                statements.append(_statement(denial, decision, False, None))
     return Policy(statements)
 
 
@@ -200,6 +202,17 @@ def _decision(given: object, source: str, position: int) -> Decision:
 
 
 def _statement(
+    given: _Document, decision: Decision, variables: bool, bucket: str | None
+) -> Statement:
+    statement = _as_written(given, decision, variables, bucket)
+    if not any(of_statement(given, are_expanded=variables)):
+        return statement
+    if stricter := strictest(given, are_expanded=variables):
+        return _as_written(stricter, decision, variables, bucket)
+    return replace(statement, resources=Patterns([]), not_resource=False)
+
+
+def _as_written(
     given: _Document, decision: Decision, variables: bool, bucket: str | None
 ) -> Statement:
     _check_elements(given, _ELEMENTS | {"Principal", "NotPrincipal"} if bucket else _ELEMENTS)

@@ -12,6 +12,9 @@ from objstore_core.tenants.policy.patterns import Context, Patterns, Undecided, 
 from objstore_core.tenants.policy.vocabulary import ACTIONS, FILE_ACTIONS
 
 EVERYONE = "*"
+# With eight hex digits, it ends the key of the second object where two histories wrote one key.
+RECOVERED = ".recovered-"
+_RECOVERED_SUFFIX = re.compile(re.escape(RECOVERED) + r"[0-9a-f]{8}\Z")
 
 
 class Decision(NamedTuple):
@@ -63,7 +66,11 @@ class Statement:
         if self.principals is not None and self.principals.isdisjoint(names) != self.not_principal:
             return False
         try:
-            if self.resources.matches(resource, context) == self.not_resource:
+            matches = self.resources.matches(resource, context)
+            if RECOVERED in resource and self.decision.allowed == self.not_resource:
+                # What restricts a key also restricts its recovered copy.
+                matches |= self.resources.matches(_RECOVERED_SUFFIX.sub("", resource), context)
+            if matches == self.not_resource:
                 return False
         except Undecided:
             return self.decision.allowed

@@ -45,6 +45,16 @@ def of_statement(statement: Mapping[str, Any], *, are_expanded: bool = True) -> 
             yield f"unknown condition key {key!r}"
 
 
+def widened(text: str, *, are_expanded: bool) -> str:
+    """The pattern with a wildcard for each variable that cannot be evaluated."""
+
+    def widen(found: re.Match[str]) -> str:
+        problem = any(of_statement({"Resource": found[0]}, are_expanded=are_expanded))
+        return "*" if problem else found[0]
+
+    return re.sub(r"\$\{[^}]*\}?", widen, text)
+
+
 def _of_text(text: str) -> Iterator[str]:
     for variable in VARIABLE.finditer(text):
         name, default = variable.groups()
@@ -64,7 +74,7 @@ def _obstacle(name: str, *, has_default: bool) -> str | None:
     if key.startswith(("aws:", "s3:", "iam:", "sts:")):
         return "never has a value here" if _NEVER_SET.match(key) and not has_default else None
     is_claim = key.rpartition(":")[2] in CLAIMS and not _is_unknown_login_key(key)
-    return None if is_claim or key in (*login_keys.KEYS, login_keys.LOGIN_NAME) else "is unknown"
+    return None if is_claim or key in (*login_keys.KEYS, login_keys.FOLDER_NAME) else "is unknown"
 
 
 def _is_unknown_login_key(key: str) -> bool:

@@ -3,6 +3,7 @@
 import logging
 import shlex
 import signal
+from datetime import timedelta
 
 import paramiko
 import pytest
@@ -596,3 +597,31 @@ def test_policies_see_the_directorys_name_and_groups(corp, api, slapd, bucket, i
     slapd.set_members(temps, person)
     corp.sync()
     assert writable(session, bucket, "ann lee") == []
+
+
+def test_groups_that_stay_unreadable_suspend_only_their_person(corp, slapd, bucket, monkeypatch):
+    corp.map(slapd.guest, "readwrite", kind="user")
+    key, guest = corp.key(), corp.log_in("guest")
+    for number in range(4):
+        slapd.group(f"g{number}", slapd.analyst)
+    slapd.limit_searches("3")
+    for _ in range(2):
+        corp.sync(400)
+    assert key.listing(bucket) == "OK"
+
+    monkeypatch.setattr("objstore_features.identity.sync.GROUPS_GRACE", timedelta(0))
+    for _ in range(2):
+        corp.sync(400)
+        assert (key.listing(bucket), guest.listing(bucket)) == ("AccountProblem", "OK")
+    slapd.limit_searches("500")
+    corp.sync()
+    assert key.listing(bucket) == "OK"
+
+
+def test_a_person_does_not_get_the_folder_of_a_local_user_of_that_name(corp, api, slapd, bucket):
+    iam = Aws.of(api).iam
+    iam.create_user(UserName="guest")
+    home = allow("s3:PutObject", f"arn:aws:s3:::{bucket}/${{ldap:username}}/*")
+    iam.create_policy(PolicyName="home", PolicyDocument=translate(document(home)).document)
+    corp.map(slapd.guest, "home", kind="user")
+    assert writable(corp.log_in("guest"), bucket, "guest", "guest@corp") == ["guest@corp"]

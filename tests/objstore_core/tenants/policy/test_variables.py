@@ -23,6 +23,10 @@ def allows(document, keys, name="ann/a"):
     return parser.parse_identity_policy(document).decide("s3:GetObject", B + name, context).allowed
 
 
+def stored_allows(document, name="ann/a"):
+    return parser.compile_policy(document).decide("s3:GetObject", B + name).allowed
+
+
 def token(**claims):
     return login_keys.of_token({"sub": "1", **claims})
 
@@ -53,6 +57,7 @@ def test_what_cannot_be_evaluated_is_refused_but_stored_policies_still_open(elem
         with pytest.raises((MalformedPolicy, MalformedPolicyDocument), match=r"variable|key"):
             save()
     assert parser.parse_bucket_policy(shared, "b", is_stored=True).statements
+    assert not stored_allows(json.loads(own))
     assert not allows(translate(own).document, token()), "an import keeps the Deny"
 
 
@@ -92,3 +97,27 @@ def test_a_dn_matches_in_any_spelling(written):
     policy = text(ALL | {"Condition": {"StringLike": {"ldap:groups": written}}})
     assert allows(policy, {"ldap:groups": [r"cn=temps\2c eu,dc=org"]})
     assert not allows(policy, {"ldap:groups": ["cn=staff,dc=com"]})
+
+
+@pytest.mark.parametrize(
+    ("version", "variable"),
+    [("2012-10-17", "${jwt:team}"), ("2012-10-17", "${team}"), ("2008-10-17", "${aws:username}")],
+)
+def test_a_stored_variable_that_cannot_be_evaluated_fails_closed(version, variable):
+    private = f"{B}{variable}/a"
+    denying = {"Version": version, "Statement": [ALL, DENY | {"Resource": private}]}
+    assert (stored_allows(denying), stored_allows(denying, "ann/b")) == (False, True)
+    for exception in (
+        {"Effect": "Allow", "Action": "s3:*", "NotResource": private},
+        ALL | {"Condition": {"StringNotEquals": {"aws:Referer": variable}}},
+    ):
+        assert not stored_allows({"Version": version, "Statement": exception})
+
+
+@pytest.mark.parametrize("pattern", ["a.pem", "*.pem"])
+def test_a_recovered_object_has_the_restrictions_of_its_original_key(pattern):
+    others = {"Effect": "Allow", "Action": "s3:*", "NotResource": B + pattern}
+    for policy in (text(ALL, DENY | {"Resource": B + pattern}), text(others)):
+        assert not allows(policy, {}, "a.pem.recovered-0123abcd")
+        assert allows(policy, {}, "a.txt.recovered-0123abcd")
+    assert not allows(text(ALL | {"Resource": B + pattern}), {}, "a.pem.recovered-0123abcd")
