@@ -6,6 +6,7 @@ sshfs ignores the answer to a close, so whatever can be known earlier fails the 
 from __future__ import annotations
 
 from bisect import bisect_left, insort
+from contextlib import suppress
 from operator import itemgetter
 from typing import Any
 
@@ -62,6 +63,7 @@ class Upload:
         self._modified_s: int | None = None
         self._early: list[tuple[int, bytes]] = []
         self._early_bytes = self._hole_bytes = 0
+        self._opened = Opened(present is not None)
         self._start(resumed)
 
     @classmethod
@@ -74,9 +76,10 @@ class Upload:
         if not (opened.exists or opened.partial or Mode.CREATE in mode):
             raise NoSuchKey()
         if opened.exists:
-            _check_existing(client, place, mode, opened.base)
+            _check_existing(client, place, mode, opened)
         present = (opened.base or Entry(size=0)) if opened.exists else None
         upload = cls(client, place, mode, present, opened.partial)
+        upload._opened = opened
         is_edit = Mode.TRUNCATE not in mode and (Mode.APPEND in mode or Mode.CREATE not in mode)
         # A broken connection may still seem open, and must not keep its client from resuming.
         may_resume = opened.partial is not None or uploads.has_temporary_name(place.key)
@@ -164,6 +167,9 @@ class Upload:
             await self._writer.commit(modified_s=self._modified_s, **conditions)
         except PreconditionFailed:
             raise PreconditionFailed(REPLACED if conditions["replaces"] else EXISTS) from None
+        if note_id := self._opened.note_id:
+            with suppress(StoreError):  # the file is stored, and the note expires
+                await self._client.call(uploads.abort_upload, self.place, upload_id=note_id)
 
     async def close(self, *, is_interrupted: bool = False) -> None:
         """Drop what has not been committed, except the parts of a new file that can be resumed."""
@@ -220,14 +226,16 @@ class Upload:
     async def _check_first_write(self, offset: int) -> None:
         """A client that resumes at the wrong place must not get a file with the wrong bytes."""
         appends = Mode.APPEND in self._mode
+        may_edit = _may_edit(self.place, self._mode, self._opened)
         if self._resumed and offset == 0 and not appends:
             await self._restart()
         elif offset != self._size and (self._resumed or (appends and offset > self._size)):
             raise self._unfinished()
-        elif offset and (
-            self._is_blind or (self._kept_bytes and not _may_edit(self.place, self._mode))
-        ):
+        elif offset and (self._is_blind or (self._kept_bytes and not may_edit)):
             raise OperationNotImplemented(_ONLY_WHOLE)
+        elif self._opened.may_continue and not (offset or appends):
+            # scp overwrites a file without truncating it first.
+            self._opened = await _look_up(self._client, self.place, Mode.TRUNCATE)
 
     def _require_unwritten(self, offset: int, stop: int) -> None:
         index = bisect_left(self._early, stop, key=_OFFSET)
@@ -278,22 +286,26 @@ async def _look_up(client: Client, place: Place, mode: Mode) -> Opened:
         return Opened(await client.call(uploads.prepare_write, place) is not None)
 
 
-def _check_existing(client: Client, place: Place, mode: Mode, base: Entry | None) -> None:
+def _check_existing(client: Client, place: Place, mode: Mode, opened: Opened) -> None:
     if Mode.EXCLUSIVE in mode:
         raise PreconditionFailed(EXISTS)
     if Mode.TRUNCATE in mode:
         return
-    if base is None:
+    if opened.base is None:
         # scp truncates after its last write, and checks the close. sshfs uses other flags.
         if mode != Mode.WRITE | Mode.CREATE or "OpenSSH" not in client.info.headers["user-agent"]:
-            raise OperationNotImplemented(f"The file exists and cannot be read. {_ONLY_WHOLE}")
-    elif base.size and (Mode.READ in mode or (Mode.APPEND in mode and not _may_edit(place, mode))):
+            raise OperationNotImplemented(
+                f"The file cannot be read, or has tags or its own encryption. {_ONLY_WHOLE}"
+            )
+    elif opened.base.size and (
+        Mode.READ in mode or (Mode.APPEND in mode and not _may_edit(place, mode, opened))
+    ):
         raise OperationNotImplemented(_ONLY_WHOLE)
 
 
-def _may_edit(place: Place, mode: Mode) -> bool:
+def _may_edit(place: Place, mode: Mode, opened: Opened) -> bool:
     """Clients that resume set CREATE, and take the present file for the start of their own.
 
     Here a broken upload leaves the older file in place, so continuing that would mix the two.
     """
-    return Mode.CREATE not in mode or uploads.has_temporary_name(place.key)
+    return Mode.CREATE not in mode or opened.may_continue or uploads.has_temporary_name(place.key)

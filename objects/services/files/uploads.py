@@ -37,11 +37,14 @@ _TEMPORARY_SUFFIX = re.compile(r"\.(filepart|[0-9a-z]{8}\.partial)$")
 
 @dataclass(frozen=True, slots=True)
 class Opened:
-    """What a file starts from. `base` is the existing file, if the requester can read it."""
+    """What a file starts from. `base` is the existing file, if the requester can edit it."""
 
     exists: bool
     base: Entry | None = None
     partial: Partial | None = None
+    # The results of `partials.may_continue` and `partials.note_overwrite`.
+    may_continue: bool = False
+    note_id: str | None = None
 
 
 def has_temporary_name(key: str) -> bool:
@@ -57,20 +60,27 @@ async def open_write(
     found = await authorization.find(store, who, bucket, key, wants_version=True)
     assert found.bucket is not None
     await forecast.require_writable(store, found.bucket)
-    if encryption := data_keys.choose(store, found.bucket, None):
-        await data_keys.create(store, found.bucket, encryption)
+    encryption = data_keys.choose(store, found.bucket, None)
+    new = (await data_keys.create(store, found.bucket, encryption)).envelope if encryption else None
     exists = found.version is not None and not found.version.is_marker
     if not keeps_bytes:
         await partials.discard(store, who, found, key)
-        return Opened(exists)
+        return Opened(exists, note_id=await partials.note_overwrite(store, found, key))
     if not exists:
         return Opened(exists, partial=await partials.find(store, who, bucket, key))
+    assert found.version is not None
+    may_continue = await partials.may_continue(store, found, key)
+    # The new version would have the old bytes without the tags or the key that protect them.
+    old = found.version.encryption
+    if found.version.tags or (old and not (new and (old.mode, old.key) == (new.mode, new.key))):
+        return Opened(exists, may_continue=may_continue)
     with (
         suppress(AccessDenied, InvalidObjectState, InvalidRequest),
         auditing.probing(is_shown=False),
     ):
-        return Opened(exists, await entries.open_file(store, who, bucket, key))
-    return Opened(exists)
+        base = await entries.open_file(store, who, bucket, key)
+        return Opened(exists, base, may_continue=may_continue)
+    return Opened(exists, may_continue=may_continue)
 
 
 async def confirm_write(

@@ -124,3 +124,41 @@ def test_an_older_file_is_not_taken_for_the_start_of_a_broken_upload(server, sft
         with pytest.raises(OSError, match="whole file"):
             file.write(bytes(10))
     assert get(sftp, "f") == b"old"
+
+
+@pytest.mark.parametrize("overwrite", [Mode.CREATE, Mode.CREATE | Mode.TRUNCATE])
+def test_a_cancelled_upload_is_resumed_unless_an_overwrite_failed(sftp, s3, bucket, overwrite):
+    block, reput = os.urandom(32 << 10), Mode.WRITE | Mode.CREATE | Mode.APPEND
+    for _ in range(2):
+        put(sftp, "f", block)
+    with open_with(sftp, "f", reput) as file:
+        file.seek(len(block))
+        file.write(block)
+    assert get(sftp, "f") == block * 2
+    assert "Uploads" not in s3.list_multipart_uploads(Bucket=bucket)
+
+    with open_with(sftp, "f", Mode.WRITE | overwrite) as file:
+        file.write(b"new")
+        file.seek(0)
+        with pytest.raises(OSError, match="in place"):
+            file.write(b"new")
+    with pytest.raises(OSError, match="whole file"):
+        open_with(sftp, "f", reput)
+
+
+@pytest.mark.parametrize("protection", [{"Tagging": "a=b"}, {"ServerSideEncryption": "AES256"}])
+def test_an_edit_does_not_strip_tags_or_encryption(sftp, s3, bucket, protection):
+    s3.put_object(Bucket=bucket, Key="f", Body=b"secret", **protection)
+    with pytest.raises(OSError, match="whole file"):
+        open_with(sftp, "f", Mode.WRITE | Mode.APPEND)
+
+
+def test_a_rename_does_not_lose_the_writes_of_an_open_file(sftp):
+    for name in ("d/log", "other"):
+        put(sftp, name, b"1")
+    with open_with(sftp, "d/log", Mode.WRITE | Mode.APPEND) as file:
+        file.write(b"2")
+        for names in (("d/log", "d/log.1"), ("d", "e"), ("other", "d/log")):
+            with pytest.raises(OSError, match="Close"):
+                sftp.posix_rename(*names)
+    assert get(sftp, "d/log") == b"12"
