@@ -15,8 +15,10 @@ from objstore_core.tenants.models import AccessKey, Audit
 log = logging.getLogger(__name__)
 
 ACTIONS = ACCEPTED, REFUSED = "login.accepted", "login.refused"
-# The log is never pruned, strangers can cause refusals, and some clients log in for each request.
+# Strangers can cause refusals, and some clients log in for each request.
 MAX_PER_MINUTE = 10
+# For each name. No other entries of the log are ever pruned.
+MAX_REFUSALS = 10_000
 
 
 def record(
@@ -36,6 +38,8 @@ def record(
             if alike.count() < MAX_PER_MINUTE:
                 actor = subject if is_accepted else "anonymous"
                 audit.record(actor, action, subject, tenant_id=tenant_id, **detail)
+                if not is_accepted:
+                    _prune_refusals(subject)
     except DatabaseError as error:
         log.warning("Cannot record %s of %s from %s: %s", action, subject, address, error)
 
@@ -45,3 +49,8 @@ def record_key(protocol: str, key_id: str, address: str, *, is_accepted: bool) -
     keys = AccessKey.objects.filter(pk=key_id if key_id.isprintable() else "")
     tenant_id = keys.values_list("user__tenant", flat=True).first()
     record(protocol, key_id if tenant_id else None, tenant_id, address, is_accepted=is_accepted)
+
+
+def _prune_refusals(subject: str) -> None:
+    newest_first = Audit.objects.filter(subject=subject, action=REFUSED).order_by("-id")
+    Audit.objects.filter(pk__in=newest_first.values("pk")[MAX_REFUSALS:]).delete()

@@ -31,8 +31,8 @@ def require(actor: Actor) -> None:
 
 
 def _is_operators(caller: Caller) -> bool:
-    is_plain = AccessKey.objects.filter(pk=caller.key_id, service_account=None).exists()
-    if not (caller.is_unrestricted and is_plain) or caller.expires_at is not None:
+    key = AccessKey.objects.filter(pk=caller.key_id, service_account=None).first()
+    if key is None or not caller.is_unrestricted or caller.expires_at is not None:
         return False
     if hmac.compare_digest(caller.secret.encode(), config().cluster.secret_key.encode()):
         return True
@@ -41,5 +41,6 @@ def _is_operators(caller: Caller) -> bool:
         | Q(action="tenant.create", detail__key=caller.key_id)
         | Q(action=ROTATE, detail__successor=caller.key_id)
     )
-    origin = Audit.objects.filter(origins).order_by("id").last()
+    # Another cell may have given the id to a new key, and this cell's log would not show that.
+    origin = Audit.objects.filter(origins, at__gte=key.created).order_by("id").last()
     return origin is not None and origin.action != "key.delete" and origin.actor in _HOST_ACTORS

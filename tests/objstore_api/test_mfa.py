@@ -102,6 +102,13 @@ def test_a_missing_code_fails_all_of_a_request(versions, api, s3, bucket):
     assert s3.list_objects_v2(Bucket=bucket)["KeyCount"] == 2
 
 
+def test_an_invalid_item_does_not_hide_that_a_batch_lacks_its_code(versions, api, s3, bucket):
+    items = [{"version_id": "invalid"}, {"version_id": versions[0]["VersionId"]}, {}]
+    operations = [one | {"bucket": bucket, "key": "k"} for one in items]
+    api.post("batch", {"operation": "delete", "operations": operations})
+    assert s3.list_objects_v2(Bucket=bucket)["KeyCount"] == 1
+
+
 def test_rest_and_the_dashboard_need_a_code_too(app, versions, api, s3, bucket):
     path, page = f"buckets/{bucket}/objects/k", f"/ui/buckets/{bucket}/delete-versions/"
     named = {"versionId": versions[0]["VersionId"]}

@@ -140,17 +140,26 @@ async def _mfa_refusals(
     names = [
         item.bucket if item.operation == "delete" and item.version_id else "" for item in items
     ]
-    errors: dict[str, StoreError] = {}
+    errors: dict[str, StoreError | None] = {}
     for name in filter(is_bucket_name, set(names)):
         bucket = (await store.look(Question(None, name))).bucket
         if bucket is None or not bucket.plan.has_mfa_delete or bucket.role:
             continue
+        deletes = [item for item, one in zip(items, names, strict=True) if one == name]
+        errors[name] = await _mfa_refusal(store, who, deletes)
+    return [errors.get(name) for name in names]
+
+
+async def _mfa_refusal(store: Store, who: Requester, deletes: Sequence[Item]) -> StoreError | None:
+    """A delete that fails for another reason says nothing about the code."""
+    for item in deletes:
         try:
-            await plan(store, who, items[names.index(name)])
+            await plan(store, who, item)
+            break
         except StoreError as error:
             if mfa.is_missing(error) or (MFA_HEADER in who.client.headers and not who.mfa_device):
-                errors[name] = error
-    return [errors.get(name) for name in names]
+                return error
+    return None
 
 
 async def _run_together(

@@ -72,3 +72,11 @@ def test_an_unknown_name_is_not_recorded(site):
     Client().post("/ui/login/", {"username": "typed-my-password", "password": "x"})
     entry = Audit.objects.latest("id")
     assert (entry.action, entry.subject) == ("login.refused", "unknown")
+
+
+def test_only_the_latest_refusals_of_a_name_are_kept(api, monkeypatch):
+    monkeypatch.setattr(login_audit, "MAX_REFUSALS", 2)
+    for address in "abcd":
+        login_audit.record_key("sftp", api.key.access_key, address, is_accepted=address == "a")
+    entries = Audit.objects.filter(subject=api.key.access_key, action__in=login_audit.ACTIONS)
+    assert sorted(entries.values_list("detail__address", flat=True)) == ["a", "c", "d"]

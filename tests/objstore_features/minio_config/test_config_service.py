@@ -122,3 +122,10 @@ def test_a_root_key_that_a_tenants_admin_issued_is_not_the_operators(other, api,
     ):
         with pytest.raises(AccessDenied):
             write(stranger, OPENID)
+
+
+def test_a_key_id_that_another_cell_issued_again_is_not_the_operators(api, actor):
+    credentials.find_key(key_id := actor.caller.key_id).delete()
+    credentials.add_key(accounts.find_user(api.tenant.name), key_id=key_id)
+    with pytest.raises(AccessDenied):
+        operators.require(Actor.of_caller(load_caller(key_id), {}))
