@@ -14,7 +14,7 @@ from objstore_core.base.io.files import replace_durably
 START, RECOVERY, KEYS, COPY = "start", "recovery", "keys", "copy"
 # In `run`. It tells the runner that this host refuses requests because its database is outdated.
 OUTDATED_FILE = "outdated"
-# In the home of a copy, with the original's path, until the operator resumes a job that it paused.
+# In the home of a copy, with the original's path, until the operator resumes the paused jobs.
 COPY_FILE = "copy-of"
 
 

@@ -111,11 +111,11 @@ def pause_family(name: str, actor: str = "") -> None:
 def resume_family(name: str, actor: str = "") -> None:
     """Let a paused family go on."""
     _set(name, actor, "family.resume", paused=False)
-    if name in FAMILIES and FAMILIES[name].external:
-        with suppress(OSError):  # the next start must not pause it again
-            (config().home / notices.COPY_FILE).unlink()
-    if not JobFamily.objects.filter(paused=True).exists():
+    external = [one.name for one in FAMILIES.values() if one.external]
+    if not JobFamily.objects.filter(paused=True, name__in=external).exists():
         notices.post(config().home, notices.COPY, None)
+        with suppress(OSError):
+            (config().home / notices.COPY_FILE).unlink()
     _told(1)
 
 

@@ -8,6 +8,7 @@ acknowledged object.
 
 from __future__ import annotations
 
+import errno
 import importlib
 import os
 import re
@@ -15,10 +16,11 @@ import select
 import signal
 import socket
 from collections.abc import Callable, Sequence
+from contextlib import suppress
 from dataclasses import replace
 from functools import partial
 from pathlib import Path
-from time import monotonic
+from time import monotonic, sleep
 from types import FrameType
 from typing import TYPE_CHECKING
 
@@ -122,7 +124,7 @@ class Runner:
             self._interruptible = True
             self._start()
             self._interruptible = False
-            self._supervise()
+            self._supervise_until_home_fails()
         except StopRequested:
             pass
         except RestartNeeded:
@@ -138,6 +140,7 @@ class Runner:
         terminal.say(f"Starting the store in {home.path}")
         is_first_start = not home.credentials.exists()
         self._watcher = Watcher(self.config)
+        recorded = location.read(home.path)
         self._check_disks()
         self.servers = self.cluster or LocalServers.of(self.config, home)
         if self.servers.lack_programs():
@@ -162,6 +165,8 @@ class Runner:
         self._prepare_database(preparation)
         if remembered.follow_cluster(settings):
             preparation.plan = plan = self._plan_again(plan)
+        if recorded and not (recorded.has_other_hosts or self._compared_drives):
+            self._wait_for_a_drive()
         self._watcher.accept_current_state()
         self._launch(plan.nodes())
         terminal.step("nodes", f"{self.config.cluster.nodes} started")
@@ -175,7 +180,12 @@ class Runner:
         self._started_outdated = OutdatedDatabase().message in refusal
         if refusal:
             terminal.complain(refusal)
-            return
+        else:
+            self._summarize(is_first_start=is_first_start)
+
+    def _summarize(self, *, is_first_start: bool) -> None:
+        assert self.servers is not None
+        terminal, home = self.terminal, self.home
         if membership.has_joined(home.path):
             terminal.say(f"This host is ready, with S3 at {credentials.endpoint(self.config)}.")
             terminal.say(describe_service(self.config))
@@ -242,6 +252,20 @@ class Runner:
         for path in probe.responsive(self.drives or known):
             if (path not in known or path.is_dir()) and (warning := system_disk.warning(path)):
                 self.terminal.say(warning)
+
+    def _wait_for_a_drive(self) -> None:
+        """Without one, nothing can be read, and nothing shows that the database is current."""
+        notice = notices.Notice(
+            "None of the store's drives is available, so it serves no requests.",
+            "Mount them. If they are lost, run `objstore drive replace DRIVE` for each.",
+            is_critical=True,
+        )
+        notices.post(self.home.path, notices.RECOVERY, notice)
+        self.terminal.complain(str(notice))
+        while not self._present_drives():
+            self._restart_the_dead()
+            sleep(IDLE_LOOK_EVERY_S)  # not `_sleep`, which the probe's own exit would end
+        raise RestartNeeded
 
     def _end_orphans(self) -> None:
         ended = marks.end_marked(self.home.path, grace_s=ORPHANS_GRACE_S)
@@ -314,6 +338,16 @@ class Runner:
             if child.deaths >= DEATHS_BEFORE_READY:
                 raise Complaint(f"{child.name} keeps exiting. Last output: {child.last_words()}")
 
+    def _supervise_until_home_fails(self) -> None:
+        """A new start makes the home again on another disk, or says why it cannot."""
+        try:
+            self._supervise()
+        except OSError as why:
+            if why.errno != errno.EIO or self.cluster is not None:
+                raise
+            self.terminal.step("home", f"has failed ({why}); restarting")
+            raise RestartNeeded from None
+
     def _supervise(self) -> None:
         while not self._stops:
             self._open_cell_port()
@@ -383,6 +417,8 @@ class Runner:
         try:
             return start_again()
         except (RuntimeError, OSError) as why:
+            if isinstance(why, OSError) and why.errno == errno.EIO and self.cluster is None:
+                raise
             self.terminal.step("servers", f"cannot be restarted yet: {why}")
             self._sleep(2.0)
             return []
@@ -397,15 +433,17 @@ class Runner:
         for order in sorted({child.stop_order for child in self.children}):
             group = [child for child in self.children if child.stop_order == order]
             if order == NODES and self._took_requests and self._stops <= 1:
-                self._flush_journal()
+                with suppress(OSError):  # the home's disk may have failed
+                    self._flush_journal()
             for child in group:
                 child.ask_to_stop()
             self._finish(group)
         if self.plan is not None:
             self.plan.fork_server.end()
         if self.servers is not None:
-            self.servers.stop()
-            forget_servers(self.home.path)
+            with suppress(OSError):
+                self.servers.stop()
+                forget_servers(self.home.path)
         # Nothing of ours may stay, whatever became of its parent.
         marks.end_marked(self.home.path, grace_s=ORPHANS_GRACE_S)
         if self.children:

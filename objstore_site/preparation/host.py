@@ -7,10 +7,13 @@ from collections.abc import Iterator, Sequence
 from pathlib import Path
 from urllib.parse import quote
 
+from django.db.models.functions import Now
+
 from objstore_core.base import notices
 from objstore_core.base.config import Config, environment
 from objstore_core.base.db.conninfo import Connection
 from objstore_core.base.errors import InvalidRequest
+from objstore_core.jobs.models import Job
 from objstore_site.hosts import membership
 from objstore_site.keys import on_drives, resealing
 from objstore_site.local.drives import all_drives
@@ -43,7 +46,10 @@ def restore_home(config: Config, given: Sequence[Path]) -> Iterator[str]:
     if on_drives.fetch(config, drives):
         yield "The home lacked keys, which were taken from the drives."
     elif on_drives.is_enabled(config) and on_drives.has_unknown_copy(config, drives):
-        yield "Some drives have the keys under another secret than this home last used."
+        yield (
+            "Some drives have the keys under another secret than this home last used. If the"
+            " master key is refused, start with the store's latest root password or passphrase."
+        )
     theirs, own = location.newest(present_drives(config, given)), location.read(config.home)
     if theirs is None or (own and own.generation >= theirs.generation):
         return
@@ -87,15 +93,14 @@ def needs_recovery(config: Config, connection: Connection, drives: Sequence[Path
 def take_in_new_disks(config: Config, *, actor: str) -> Iterator[str]:
     """Replace each lost drive whose path is on an empty disk, and name the other missing ones."""
     in_use = Drive.objects.exclude(state=Drive.State.REMOVED)
-    own = {
-        Path(one.path): one for one in in_use.filter(node__name__in=_nodes(config)).order_by("pk")
-    }
+    own = _drives_by_path(config)
+    removed = [one for one in own.values() if one.state == Drive.State.REMOVED]
     failures = probe.failures(own)
     present = location.formatted(own.keys() - failures.keys(), config.nodes.key_file)
     missing = {path: drive for path, drive in own.items() if path not in present}
     recorded = location.newest([config.home, *present])
     # If most disks are empty, the wrong volumes were mounted, and new data must not go there.
-    may_replace = 2 * len(missing) <= in_use.count() and not holds.refuses_requests()
+    may_replace = 2 * len(missing) <= in_use.count() + len(removed) and not holds.refuses_requests()
     run = Home(config.home).run
     for name in (watching.MISSING_FILE, watching.RETRY_FILE):
         (run / name).unlink(missing_ok=True)
@@ -113,7 +118,19 @@ def take_in_new_disks(config: Config, *, actor: str) -> Iterator[str]:
                 reason = f"{error.message}."
                 (run / watching.RETRY_FILE).touch()
         (run / watching.MISSING_FILE).touch()
+        if drive.state == Drive.State.REMOVED:
+            continue
         yield " ".join(replacement.advice(drive.pk, drive.path, Drive.State.GONE, reason))
+
+
+def release_jobs(config: Config) -> None:
+    """At a single host's start, no job is still queued in Redis or running from the last run.
+
+    They would otherwise wait for their time-outs, and the journal with them.
+    """
+    if is_embedded(config, config.redis.url) and is_alone(config):
+        Job.objects.filter(state="ready", sent_at__isnull=False).update(sent_at=None)
+        Job.objects.filter(state="leased").update(lease_until=Now())
 
 
 def save(config: Config) -> None:
@@ -144,6 +161,16 @@ def save(config: Config) -> None:
     are_newer = on_drives.has_unknown_copy(config, drives) and resealing.count()["unreadable"]
     notice = _NEWER_KEYS if are_newer else on_drives.maintain(config, drives)
     notices.post(home.path, notices.KEYS, notice)
+
+
+def _drives_by_path(config: Config) -> dict[Path, Drive]:
+    """The drives in use, and those that were removed after a failure but are still configured."""
+    rows = Drive.objects.filter(node__name__in=_nodes(config)).order_by("pk")
+    newest = {
+        Path(one.path): one for one in rows.filter(path__in=map(str, all_drives(config.home)))
+    }
+    failed = {path: one for path, one in newest.items() if one.gone_since and not one.draining}
+    return failed | {Path(one.path): one for one in rows.exclude(state=Drive.State.REMOVED)}
 
 
 def _is_new_disk(home: Path, path: Path, before: Position | None) -> bool:

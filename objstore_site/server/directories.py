@@ -55,7 +55,7 @@ def expand(arguments: Sequence[str]) -> list[Path]:
 
 def layout(directories: Sequence[Path], home: Path | None) -> tuple[Path, list[Path]]:
     """The home, and the drives outside it. Changes nothing."""
-    failures = probe.failures([*directories, *(one / _DRIVE for one in directories)])
+    failures = _failures(directories)
     usable = [one for one in directories if one not in failures]
     formatted = location.formatted(one / _DRIVE for one in usable if one / _DRIVE not in failures)
     if (failed := [one for one in directories if one in failures]) and not (formatted or home):
@@ -79,6 +79,13 @@ def layout(directories: Sequence[Path], home: Path | None) -> tuple[Path, list[P
             _require_unused(directory)
     home = home or _find_home(directories, failures, formatted)
     return home, [one / _DRIVE for one in directories]
+
+
+def _failures(directories: Sequence[Path]) -> dict[Path, str]:
+    """Of the directories and their drives. One whose drive and home both fail has failed too."""
+    found = probe.failures(one / name for one in directories for name in ("", _DRIVE, _HOME))
+    both = (one for one in directories if one / _DRIVE in found and one / _HOME in found)
+    return {one: found[one / _HOME] for one in both} | found
 
 
 def _find_home(

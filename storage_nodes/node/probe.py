@@ -24,6 +24,8 @@ HANGS = "It does not respond"
 TIMEOUT_S = 15.0
 _TOGETHER_S = 1.0
 _REMEMBER_S = 120.0
+# A failed disk may still list its cached directories, so a drive's or a home's file is read.
+_READ = {IDENTITY, "drives.json"}
 _VARIABLE = "STORE_HANGING_PATHS"
 
 
@@ -88,10 +90,12 @@ def _start(paths: list[Path]) -> tuple[int, int]:
 def _error_number(path: Path) -> int:
     try:
         os.statvfs(path)
-        if IDENTITY in os.listdir(path):
-            with (path / IDENTITY).open("rb") as file:
+        names = os.listdir(path)
+        for name in set(names) & _READ:
+            with (path / name).open("rb") as file:
                 os.posix_fadvise(file.fileno(), 0, 0, os.POSIX_FADV_DONTNEED)  # reach the disk
                 file.read()
+        if IDENTITY in names:
             wait_while_frozen(os.open(path, os.O_RDONLY))
     except OSError as error:
         return error.errno or errno.EIO

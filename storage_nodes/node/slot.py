@@ -224,6 +224,8 @@ class Slot:
             self._serve()
         except DriveRefused as refusal:
             self._refuse(str(refusal))
+        except FileNotFoundError:
+            self._refuse("The directory does not exist; its disk may not be mounted.")
         except OSError as error:
             self._refuse(f"{error.strerror}: {error.filename or self.path}")
 

@@ -10,17 +10,25 @@ from tests.support.accident_host import in_mount_namespace
 pytestmark = [pytest.mark.cluster, pytest.mark.timeout(900)]
 
 
+@pytest.fixture(autouse=True)
+def _may_mount():
+    may_mount = subprocess.run(["unshare", "--mount", "true"], check=False).returncode == 0
+    if not (may_mount and os.path.exists("/dev/loop-control")):
+        pytest.skip("needs the right to mount file systems")
+
+
+@pytest.mark.extended
+def test_a_running_store_follows_its_disks():
+    assert in_mount_namespace("tests.support.accidents_while_running") == "followed"
+
+
 @pytest.mark.parametrize(
     "arguments",
     [
-        "9",
+        "16",
         pytest.param("1 4 copied_drives_first replaced:2", marks=pytest.mark.extended),
         pytest.param("1 4 failing:0 hanging:3", marks=pytest.mark.extended),
     ],
 )
 def test_the_start_command_is_enough(arguments):
-    may_mount = subprocess.run(["unshare", "--mount", "true"], check=False).returncode == 0
-    if not (may_mount and os.path.exists("/dev/loop-control")):
-        pytest.skip("needs the right to mount file systems")
-
     assert "disks:" in in_mount_namespace("tests.support.accident_campaign", *arguments.split())

@@ -12,7 +12,7 @@ from tests.support.local_store import SMALL, LocalStore, wait_for
 
 USER, PASSWORD = "keeper", "a-long-password"
 _XFS_SHUT_DOWN = 0x8004587D
-_STARTED = ("objstore is ready", "The store takes no writes", "refuses requests")
+_STARTED = ("objstore is ready", "The store takes no writes", "refuses requests", "no requests")
 
 
 def shell(*words):

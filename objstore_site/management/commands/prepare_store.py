@@ -129,6 +129,7 @@ class Command(StoreCommand):
             )
         self._prepare_credentials(current, home)
         if options["stage"]:
+            host.release_jobs(current)
             host.save(current)
         if holds.refuses_requests():
             return

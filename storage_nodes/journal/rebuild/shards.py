@@ -60,7 +60,7 @@ SELECT array_agg(drive_and_shard), id FROM found_shard
 WHERE NOT EXISTS (SELECT FROM segment WHERE segment.id = found_shard.id) GROUP BY id ORDER BY id
 """
 _DECODER = msgspec.json.Decoder(tuple[int, FoundShard])
-_DRIVES = "SELECT id, uuid, path FROM drive"
+_DRIVES = "SELECT id, uuid, path, state FROM drive"
 _FOUND_AT = "UPDATE drive SET path = %s WHERE id = %s AND path <> %s"
 _GONE = """
 UPDATE drive SET state = 'gone', gone_since = now(), reason = %s
@@ -232,11 +232,12 @@ class Reconciler:
 
     def _learn(self, directories: Sequence[Directory]) -> None:
         at = {directory.drive: directory for directory in directories}
-        for drive, uuid, path in self._connection.execute(_DRIVES).fetchall():
+        for drive, uuid, path, state in self._connection.execute(_DRIVES).fetchall():
             directory = at.pop(uuid, None)
             if directory is None:
                 self._away.add(drive)
-                self._report.drives_missing.append(f"{drive}: {uuid}, last at {path}")
+                if state != "removed":
+                    self._report.drives_missing.append(f"{drive}: {uuid}, last at {path}")
                 continue
             self._by_drive[drive] = directory
             here = str(directory.path)

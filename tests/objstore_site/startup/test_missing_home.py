@@ -61,7 +61,8 @@ def test_a_lost_home_without_keys_on_the_drives_names_the_import(tmp_path):
 def test_the_home_leaves_a_disk_that_fails_but_not_one_that_is_slow(tmp_path, monkeypatch):
     disks = [one.parent for one in stopped_store(tmp_path)[1]]
 
-    monkeypatch.setattr(probe, "failures", lambda paths: {disks[0]: "Input/output error"})
+    failed = dict.fromkeys(disks[0].iterdir(), "Input/output error")  # the listing is cached
+    monkeypatch.setattr(probe, "failures", lambda paths: failed)
     assert directories.layout(disks, None)[0] == disks[1] / "objstore-home"
     monkeypatch.setattr(probe, "failures", lambda paths: {disks[0]: probe.HANGS})
     with pytest.raises(Complaint, match="does not respond"):
