@@ -109,6 +109,18 @@ def with_attached_denials(winner: Row, loser: Row, policies: Iterable[Row]) -> R
     return loser | {"inline_policies": inline}
 
 
+def with_common_attachments(winner: Row, loser: Row, policies: Iterable[Row]) -> Row:
+    """`winner`, with only the denials of the policies that the loser does not have attached.
+
+    Without a common ancestor, the winner's attachment cannot be told from the loser's revocation.
+    """
+    own = winner.get("attached_policies", [])
+    common = [arn for arn in own if arn in loser.get("attached_policies", own)]
+    if common == own:
+        return winner
+    return with_attached_denials(loser, winner, policies) | {"attached_policies": common}
+
+
 def _inline_policies(winner: Row, loser: Row) -> Row | None:
     own: Row = winner.get("inline_policies", {})
     changed = {

@@ -98,9 +98,11 @@ def _take_one(
     wanted = wanted | conflict_rules.switched_off(table.name, change.row, present or wanted)
     if change.row and is_contested:
         loser = conflict_rules.with_attached_denials(wanted, change.row, policies)
+        wanted = conflict_rules.with_common_attachments(wanted, change.row, policies)
         wanted |= conflict_rules.restricted_columns(table.name, wanted, loser)
     is_written = wanted == present or _attempt({table.name: [wanted]}, {})
-    if (not is_written or wanted != change.row) and table.name != "iam_session":
+    has_dropped = is_contested and _attached(wanted) != _attached(present)
+    if (not is_written or wanted != change.row or has_dropped) and table.name != "iam_session":
         name = wanted.get("name") or wanted.get("username") or change.key
         notices.add(
             notices.Kind.CONFLICT,
@@ -108,6 +110,10 @@ def _take_one(
             f"The {table.name.replace('_', ' ')} {name} was changed while the directory moved, and"
             f" the change that {cell} had could not be applied whole. Review it.",
         )
+
+
+def _attached(row: Row | None) -> object:
+    return row and row.get("attached_policies")
 
 
 def _attempt(rows: dict[str, list[Row]], gone: dict[str, list[str]]) -> bool:

@@ -231,11 +231,15 @@ def test_policies_in_the_directory(holders):
     check_identities()
 
 
-def test_the_directory_keeps_only_the_denials_of_a_policy_that_the_loser_attached(holders):
+@pytest.mark.parametrize("side", ["winner", "loser"])
+def test_the_directory_keeps_only_the_denials_of_a_policy_that_one_side_has(holders, side):
     user, managed = (model.objects.get(name="case-0") for model in (AccountUser, ManagedPolicy))
     ManagedPolicy.objects.filter(pk=managed.pk).update(versions={"v1": {"document": text("aX")}})
     [row] = tables.read(tables.Table("account_user"), [str(user.id)])
-    row["attached_policies"] = [managed.arn]
+    if side == "loser":
+        row["attached_policies"] = [managed.arn]
+    else:
+        AccountUser.objects.filter(pk=user.pk).update(attached_policies=[managed.arn])
     attachment = unsent.Change("account_user", row["id"], row, False, True)
 
     for _ in range(2):
