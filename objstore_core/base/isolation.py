@@ -47,6 +47,9 @@ def python_command(module: str) -> list[str]:
     The child imports nothing from its working directory, unless that is where our packages are.
     """
     is_in_root = Path().samefile(ROOT)
+    if not is_in_root and (ROOT / "manage.py").exists():  # a checkout, which may not be installed
+        found = f"import sys; sys.path.insert(0, {str(ROOT)!r}); {_RUN_PINNED}"
+        return [sys.executable, "-P", "-c", found, module]
     # With -m, a user's `objects` on PYTHONPATH would be imported before anything could pin ours.
     run = ["-m"] if module.startswith("objstore_") else ["-c", _RUN_PINNED]
     return [sys.executable, *([] if is_in_root else ["-P"]), *run, module]
