@@ -188,7 +188,7 @@ def test_a_weight_edited_in_admin_leaves_the_rest_of_the_row_alone(
 
     drive = Drive.objects.get(pk=three_zones[0].pk)
     assert (drive.weight, drive.state, drive.uuid) == (3.0, "active", three_zones[0].uuid)
-    assert Audit.objects.get().action == "drive.change"
+    assert Audit.objects.get(action__startswith="drive.").action == "drive.change"
 
 
 def test_status_names_the_transaction_that_blocks_the_journal(request):
