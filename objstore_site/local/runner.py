@@ -20,7 +20,7 @@ from contextlib import suppress
 from dataclasses import replace
 from functools import partial
 from pathlib import Path
-from time import monotonic, sleep
+from time import monotonic
 from types import FrameType
 from typing import TYPE_CHECKING
 
@@ -34,7 +34,8 @@ from objstore_site.hosts import membership, remembered
 from objstore_site.local import adoption, credentials, marks
 from objstore_site.local.child import Child, shorten
 from objstore_site.local.complaint import Complaint, RestartNeeded
-from objstore_site.local.drives import all_drives, remembered_drives, validate_drives
+from objstore_site.local.disks import Disks, refuse_unsafe_start
+from objstore_site.local.drives import remembered_drives, validate_drives
 from objstore_site.local.durability import describe_service
 from objstore_site.local.home import Home
 from objstore_site.local.on_demand import AvailableRoles
@@ -48,9 +49,6 @@ from objstore_site.processes.readiness import probe_gateway
 from objstore_site.processes.usable import refuse_unusable_settings, refuse_unusable_sftp
 from objstore_site.recovery import last_run
 from objstore_site.running import forget_servers, write_servers
-from objstore_site.startup import copies, location, missing_home, repairs
-from objstore_site.startup.watching import Watcher
-from storage_nodes.node import probe, system_disk
 
 if TYPE_CHECKING:
     from objstore_site.failover.servers import ClusterServers
@@ -99,9 +97,8 @@ class Runner:
         self.children: list[Child] = []
         self._roles = AvailableRoles()
         self._preparation: Preparation | None = None
-        self._watcher: Watcher | None = None
+        self._disks: Disks | None = None
         self._started_outdated = False
-        self._compared_drives: set[Path] = set()
         self._stops = 0
         self._interruptible = False
         self._wakeup = -1
@@ -139,9 +136,8 @@ class Runner:
         terminal, home = self.terminal, self.home
         terminal.say(f"Starting the store in {home.path}")
         is_first_start = not home.credentials.exists()
-        self._watcher = Watcher(self.config)
-        recorded = location.read(home.path)
-        self._check_disks()
+        self._disks = disks = Disks(self.config, self.drives, terminal)
+        disks.prepare()
         self.servers = self.cluster or LocalServers.of(self.config, home)
         if self.servers.lack_programs():
             terminal.step("servers", "fetching PostgreSQL and Redis from conda-forge")
@@ -165,9 +161,8 @@ class Runner:
         self._prepare_database(preparation)
         if remembered.follow_cluster(settings):
             preparation.plan = plan = self._plan_again(plan)
-        if recorded and not (recorded.has_other_hosts or self._compared_drives):
-            self._wait_for_a_drive()
-        self._watcher.accept_current_state()
+        disks.require_a_drive(self._restart_the_dead)
+        disks.watcher.accept_current_state()
         self._launch(plan.nodes())
         terminal.step("nodes", f"{self.config.cluster.nodes} started")
         self._took_requests = True
@@ -241,31 +236,6 @@ class Runner:
                 report_at = monotonic() + REPORT_EVERY_S
                 self.terminal.step("cluster", f"waiting for {awaited}")
             self._sleep(0.2)
-
-    def _check_disks(self) -> None:
-        """Before anything is formatted. A known drive that is missing is not created again."""
-        if relocation := copies.settle(self.home.path, self.drives):
-            self.terminal.say(relocation)
-        self._compared_drives = self._present_drives()
-        repairs.repair(self.home, list(self._compared_drives))
-        known = remembered_drives(self.home.path)
-        for path in probe.responsive(self.drives or known):
-            if (path not in known or path.is_dir()) and (warning := system_disk.warning(path)):
-                self.terminal.say(warning)
-
-    def _wait_for_a_drive(self) -> None:
-        """Without one, nothing can be read, and nothing shows that the database is current."""
-        notice = notices.Notice(
-            "None of the store's drives is available, so it serves no requests.",
-            "Mount them. If they are lost, run `objstore drive replace DRIVE` for each.",
-            is_critical=True,
-        )
-        notices.post(self.home.path, notices.RECOVERY, notice)
-        self.terminal.complain(str(notice))
-        while not self._present_drives():
-            self._restart_the_dead()
-            sleep(IDLE_LOOK_EVERY_S)  # not `_sleep`, which the probe's own exit would end
-        raise RestartNeeded
 
     def _end_orphans(self) -> None:
         ended = marks.end_marked(self.home.path, grace_s=ORPHANS_GRACE_S)
@@ -366,8 +336,9 @@ class Runner:
 
     def _follow_disks(self) -> None:
         """A disk that is mounted late may be new, or have newer data than the database."""
-        if self._preparation is not None and self._watcher is not None:
-            self._preparation.refresh_if(self._watcher.has_changed)
+        if self._preparation is None or self._disks is None:
+            return
+        self._preparation.refresh_if(self._disks.watcher.has_changed)
         signal_file = self.home.run / notices.OUTDATED_FILE
         if self.cluster is not None:
             if signal_file.exists() and (news := self.cluster.merge.follow(self._is_outdated)):
@@ -376,16 +347,12 @@ class Runner:
         if not signal_file.exists():
             return
         signal_file.unlink()
-        if self._started_outdated and self._present_drives() <= self._compared_drives:
+        if self._started_outdated and not self._disks.has_new_drives():
             return  # another start would find the same
         is_single = membership.read(self.home.path) is None
         if is_single and self._is_outdated():
             self.terminal.step("database", "is older than the drives; restarting to recover")
             raise RestartNeeded
-
-    def _present_drives(self) -> set[Path]:
-        responsive = probe.responsive(all_drives(self.home.path, self.drives))
-        return set(location.formatted(responsive, self.config.nodes.key_file))
 
     def _is_outdated(self) -> bool:
         return OutdatedDatabase().message in _unready(self.config, timeout_s=10)
@@ -500,10 +467,7 @@ def run(
 ) -> bool:
     """Check what was given, then run. Returns whether the store wants to be started again."""
     drives = validate_drives(config.home, drive_arguments)
-    copies.refuse_shared_servers(config)
-    recorded = [path for path in all_drives(config.home, drives) if path not in drives]
-    used = copies.own_drives(config.home, drives)
-    missing_home.check(config, used + copies.own_drives(config.home, recorded, are_recorded=True))
+    refuse_unsafe_start(config, drives)
     if drives or remembered_drives(config.home):
         config = replace(config, cluster=replace(config.cluster, nodes=1))
     refuse_unusable_settings(config)

@@ -116,19 +116,13 @@ def restore_into(
             restores_access=restore_access,
             accepts_gaps=accept_gaps,
         )
-
-        def keep_old() -> None:
-            if data.exists():
-                stamp = clock.now().strftime("%Y%m%dT%H%M%S")
-                result.old_data_directory = data.rename(f"{data}.before-restore-{stamp}")
-
         with recovery.recovered(
             destination,
             entry,
             lambda: None,
             to=to,
             into=None if dry_run else data,
-            make_way=keep_old,
+            make_way=lambda: _keep_old(result),
         ) as connection:
             say("The database is recovered. Comparing it with the journal, drives and tiers.")
             procedure.migrate(connection)
@@ -137,6 +131,12 @@ def restore_into(
             detail = {"to": time_text(result.restored_to)}
             connection.execute(_AUDIT, (ACTOR, entry.id, json.dumps(detail)))
     return result
+
+
+def _keep_old(result: Restored) -> None:
+    if (data := result.data_directory).exists():
+        stamp = clock.now().strftime("%Y%m%dT%H%M%S")
+        result.old_data_directory = data.rename(f"{data}.before-restore-{stamp}")
 
 
 def consequence(to: datetime | None, restore_access: bool) -> str:
