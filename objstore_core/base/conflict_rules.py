@@ -114,7 +114,7 @@ def with_common_attachments(winner: Row, loser: Row, policies: Iterable[Row]) ->
 
     Without a common ancestor, the winner's attachment cannot be told from the loser's revocation.
     """
-    own = winner.get("attached_policies", [])
+    own: list[str] = winner.get("attached_policies", [])
     common = [arn for arn in own if arn in loser.get("attached_policies", own)]
     if common == own:
         return winner
