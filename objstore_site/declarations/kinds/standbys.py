@@ -21,7 +21,8 @@ class Standby(Resource):
         return f"bucket {self.name} standby"
 
     def read(self) -> Json | None:
-        mirror = mirrors.standby_of(Bucket.objects.get(name=self.name).id)
+        bucket = Bucket.objects.filter(name=self.name).first()
+        mirror = mirrors.standby_of(bucket.id) if bucket else None
         return {self.section: mirror.cell} if mirror else None
 
     def write(self, current: Json | None) -> None:
