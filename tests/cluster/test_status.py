@@ -46,7 +46,7 @@ def test_status_reports_a_shared_disk_a_lost_drive_and_a_kill():
         assert "share 1 physical disk" in str(running["problems"])
 
         shutil.rmtree(store.home / "drives/node-1/drive-1", ignore_errors=True)
-        degraded = once(store.home, lambda found: found["exit"] == 3 and "fenced" in str(found))
+        degraded = once(store.home, lambda found: found["exit"] == 3 and "drive-1 " in str(found))
         assert degraded["drives"]["up"] < running["drives"]["up"]
 
         store.kill_everything()

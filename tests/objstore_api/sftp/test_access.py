@@ -99,7 +99,7 @@ def test_a_user_who_may_only_write_can_do_just_that(connect, api, s3, bucket):
     for attempt in (sftp.open, sftp.stat, sftp.remove, sftp.listdir, lambda _: sftp.open("f", "w")):
         with pytest.raises(PermissionError):
             attempt("in/f")
-    with pytest.raises(OSError, match="exists"):
+    with pytest.raises(OSError, match="appended to"):
         put(sftp, "in/f", b"more", "a")
     assert s3.head_object(Bucket=bucket, Key="in/f")["ContentLength"] == 250_000
 
