@@ -8,10 +8,10 @@ from __future__ import annotations
 
 import ctypes
 import os
-import re
 from pathlib import Path
 
 from objstore_site.local.complaint import Complaint
+from storage_nodes.node import mounts
 
 _NESTED, _MARK = "data", "PG_VERSION"
 _AT_FDCWD, _RENAME_EXCHANGE = -100, 2
@@ -91,9 +91,6 @@ def _followed(entry: Path) -> Path:
 def _is_mount(path: Path) -> bool:
     """Unlike `Path.is_mount`, this finds a bind mount within one file system."""
     try:
-        lines = Path("/proc/self/mountinfo").read_bytes().splitlines()
+        return Path(os.path.realpath(path)) in (one.point for one in mounts.table())
     except OSError:
         return os.path.ismount(path)
-    real = os.fsencode(os.path.realpath(path))
-    escaped = re.sub(rb"[ \t\n\\]", lambda match: b"\\%03o" % match[0][0], real)
-    return any(line.split(b" ")[4] == escaped for line in lines)

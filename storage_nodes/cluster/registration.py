@@ -1,9 +1,9 @@
-"""Making a node and its drives known: the one place where drives are formatted.
+"""Making a node and its drives known, and formatting new drives.
 
 Here: `register_node`, run on the node's own host, idempotent, before its daemon starts.
 Not here: serving (the daemon never formats), observing (`health`).
 
-Promise: a path whose drive the database knows is never formatted: if its identity is missing, the
+Promise: a path whose drive the database knows is not formatted here: without an identity, the
 drive is missing. A directory that holds anything but a drive of this cluster is refused, and so are
 drives with data when the database knows none of the node's: served, it would be taken for garbage.
 """
