@@ -20,7 +20,7 @@ from objstore_site.failover.rotation import Rotation
 from objstore_site.hosts import membership
 from objstore_site.hosts.membership import FIRST_NODE, Membership
 from objstore_site.hosts.network import bracketed
-from objstore_site.local.drives import remembered_drives
+from objstore_site.local.drives import node_count
 from objstore_site.local.home import Home
 
 
@@ -84,7 +84,7 @@ class Site:
     def profile(self) -> Profile:
         """What this host would announce with its present settings."""
         config = self.config
-        count = 1 if remembered_drives(config.home) else config.cluster.nodes
+        count = node_count(config)
         nodes = [self.membership.node or f"node-{number}" for number in range(1, count + 1)]
         return Profile(
             name=self.name,

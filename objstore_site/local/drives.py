@@ -1,7 +1,8 @@
 """Which directories are the drives of this home's nodes.
 
 Paths given to `objstore run` belong to one node and are remembered in `drives.json`. Without any,
-the home holds `cluster.nodes` nodes of `cluster.drives` directories each.
+the home holds `cluster.nodes` nodes of `cluster.drives` directories each, or one drive if it is
+marked so.
 """
 
 from __future__ import annotations
@@ -15,7 +16,7 @@ from pathlib import Path
 from objstore_core.base.config import Config
 from objstore_core.base.errors import ConfigurationError
 from objstore_core.base.io.files import replace_durably
-from storage_nodes.node import added_drives, probe
+from storage_nodes.node import added_drives, one_drive, probe
 from storage_nodes.node.identity import IDENTITY
 
 _FILE = "drives.json"
@@ -44,10 +45,18 @@ def remember_drives(home: Path, paths: Sequence[Path]) -> None:
     replace_durably(home / _FILE, json.dumps(stored, indent=2) + "\n")
 
 
+def node_count(config: Config) -> int:
+    """How many nodes this home runs."""
+    has_one = remembered_drives(config.home) or one_drive.is_marked(config.home)
+    return 1 if has_one else config.cluster.nodes
+
+
 def node_drives(config: Config, number: int) -> list[Path]:
     """The drives of node `number`, counted from 1."""
     if number == 1 and (paths := remembered_drives(config.home)):
         return paths
+    if number == 1 and one_drive.is_marked(config.home):
+        return [one_drive.drive_path(config.home)]
     directory = config.home / "drives" / f"node-{number}"
     return [directory / f"drive-{index}" for index in range(1, config.cluster.drives + 1)]
 

@@ -11,7 +11,9 @@ from objstore_site.hosts import membership
 from storage_nodes.policy import StoragePolicy
 
 
-def describe_durability(policy: StoragePolicy, devices: Sequence[Hashable]) -> str:
+def describe_durability(
+    policy: StoragePolicy, devices: Sequence[Hashable], *, is_one_drive_home: bool = False
+) -> str:
     """A few lines about new buckets; `devices` has the device number of each drive present."""
     count = len(devices)
     lines = [f"New buckets use {policy.name} on {counted(count, 'drive')}."]
@@ -21,7 +23,12 @@ def describe_durability(policy: StoragePolicy, devices: Sequence[Hashable]) -> s
     losses = min(policy.width, count) - policy.needed
     if losses < 1:
         lines.append("There is no redundancy: if a drive fails, its data is lost.")
-        if count > 1:
+        lines.append("Damage is detected but not repaired.")
+        if is_one_drive_home:
+            lines.append(
+                "`objstore server --erasure-coding DIR` repairs damage, for 1.5 times the space."
+            )
+        elif count > 1:
             lines.append("Set --default-policy to keep more than one copy.")
         return "\n".join(lines)
     lines.append(f"Their data survives the loss of {counted(losses, 'drive')}.")

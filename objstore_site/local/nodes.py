@@ -15,7 +15,7 @@ from objstore_core.base.config import Config
 from objstore_core.base.errors import InvalidRequest
 from objstore_site.failover.site import Site
 from objstore_site.hosts import membership, removal
-from objstore_site.local.drives import node_drives, remember_drives, remembered_drives
+from objstore_site.local.drives import node_count, node_drives, remember_drives, remembered_drives
 from objstore_site.preparation import drive_marks
 from objstore_site.startup import location
 from storage_nodes.cluster import policy_record, registration
@@ -120,7 +120,7 @@ def _current_layout(config: Config) -> dict[int, list[Path]]:
             for path in probe.responsive(node_drives(config, number))
             if not _is_left_over(path)
         ]
-        for number in range(1, config.cluster.nodes + 1)
+        for number in range(1, node_count(config) + 1)
     }
 
 

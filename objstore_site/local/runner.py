@@ -35,7 +35,7 @@ from objstore_site.local import adoption, credentials, marks
 from objstore_site.local.child import Child, shorten
 from objstore_site.local.complaint import Complaint, RestartNeeded
 from objstore_site.local.disks import Disks, refuse_unsafe_start
-from objstore_site.local.drives import remembered_drives, validate_drives
+from objstore_site.local.drives import all_drives, node_count, remembered_drives, validate_drives
 from objstore_site.local.durability import describe_service
 from objstore_site.local.home import Home
 from objstore_site.local.on_demand import AvailableRoles
@@ -49,6 +49,7 @@ from objstore_site.processes.readiness import probe_gateway
 from objstore_site.processes.usable import refuse_unusable_settings, refuse_unusable_sftp
 from objstore_site.recovery import last_run
 from objstore_site.running import forget_servers, write_servers
+from storage_nodes.node import one_drive
 
 if TYPE_CHECKING:
     from objstore_site.failover.servers import ClusterServers
@@ -191,7 +192,7 @@ class Runner:
             self.config,
             found,
             servers=self.servers.described(),
-            drives=paths,
+            drives=all_drives(home.path) if one_drive.is_marked(home.path) else paths,
             durability=f"{home.durability.read_text()}\n{describe_service(self.config)}",
             is_first_start=is_first_start,
         )
@@ -468,7 +469,7 @@ def run(
     """Check what was given, then run. Returns whether the store wants to be started again."""
     drives = validate_drives(config.home, drive_arguments)
     refuse_unsafe_start(config, drives)
-    if drives or remembered_drives(config.home):
+    if drives or node_count(config) == 1:
         config = replace(config, cluster=replace(config.cluster, nodes=1))
     refuse_unusable_settings(config)
     server_context(config.tls)  # Reject an unusable certificate before anything starts.

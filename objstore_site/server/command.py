@@ -37,6 +37,7 @@ from objstore_site.server import (
     directories,
     flags,
     free_ports,
+    layout,
     record,
     sftp,
     shared_environment,
@@ -121,6 +122,8 @@ def configure(
     is_home_lost = directories.any_formatted(responsive) and not config().nodes.key_file.exists()
     is_home_lost = is_home_lost and not (recorded and recorded.ignores_variables)
     volume.prepare(Home(home), buckets, is_filtered=is_filtered and not is_home_lost)
+    if not drives:
+        layout.choose(config(), wants_erasure_coding=arguments.erasure_coding)
     return drives
 
 

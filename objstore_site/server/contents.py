@@ -11,6 +11,7 @@ from pathlib import Path
 from objstore_core.base.names import RESERVED_BUCKETS, is_bucket_name
 from objstore_site.local.complaint import Complaint
 from objstore_site.server import record
+from storage_nodes.node import one_drive
 
 # With several data directories, these are made in them.
 HOME, DRIVE = "objstore-home", "objstore-drive"
@@ -18,7 +19,7 @@ _HOME_ENTRIES = (
     "run", "logs", "keys", "drives", "nodes", "tmp", "ha", "etcd", "etcd.*", "leases",
     "leases.*", "witness", "postgresql", "postgresql.*", "backup-scratch-*", "failpoints*",
     "credentials.json", "drives.json", "backup-*destination.json", record.FILE, "location.json",
-    "copy-of",
+    "copy-of", one_drive.FILE,
 )  # fmt: skip
 _SIGNS_OF_A_HOME = (record.FILE, "run/runner.lock", "keys/node.key", "keys/host.json")
 _LITTER = (

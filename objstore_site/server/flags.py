@@ -48,6 +48,11 @@ def build_parser() -> argparse.ArgumentParser:
     add("--console-address", help="[HOST]:PORT of the console; default: :9001, or a free port.")
     add("--certs-dir", "-S", type=Path, help="Holds public.crt and private.key.")
     add("--no-tls", action="store_true", help="Allow plain HTTP for a store that has served TLS.")
+    add(
+        "--erasure-coding",
+        action="store_true",
+        help="Keep twelve drives in a single DIR instead of one, so that damage is repaired.",
+    )
     add("--config-dir", "-C", type=Path, help="Its subdirectory certs is the default --certs-dir.")
     add(
         "--sftp",

@@ -44,7 +44,7 @@ from objstore_site.preparation import (
 )
 from objstore_site.preparation.first_credentials import ACTOR, ADMIN
 from storage_nodes.cluster import default_policy, holds
-from storage_nodes.node import probe
+from storage_nodes.node import one_drive, probe
 from storage_nodes.policy import policy
 
 __all__ = ["ACTOR", "ADMIN", "Command"]
@@ -125,7 +125,11 @@ class Command(StoreCommand):
         shared_settings.synchronize(current, actor=ACTOR)
         if devices is not None:
             home.durability.write_text(
-                describe_durability(policy(default_policy.current()), disks.in_service(devices))
+                describe_durability(
+                    policy(default_policy.current()),
+                    disks.in_service(devices),
+                    is_one_drive_home=one_drive.is_marked(home.path),
+                )
             )
         self._prepare_credentials(current, home)
         if options["stage"]:
