@@ -11,6 +11,8 @@ import subprocess
 import sys
 import tempfile
 import time
+from collections.abc import Iterator, Sequence
+from contextlib import contextmanager
 from pathlib import Path
 
 from benchmarks.client import Access, Fault, Signer, once
@@ -28,6 +30,19 @@ RUN_FOR_S = 6
 
 def start_and_stop(program: list[str], checkout: Path, data: Path) -> tuple[float, float]:
     """The seconds until an object is stored, and those from SIGTERM to the exit."""
+    began = time.monotonic()
+    with serving(program, checkout, data):
+        start_s = time.monotonic() - began
+        time.sleep(RUN_FOR_S)
+        began = time.monotonic()
+    return start_s, time.monotonic() - began
+
+
+@contextmanager
+def serving(
+    program: list[str], checkout: Path, data: Path, flags: Sequence[str] = ()
+) -> Iterator[Signer]:
+    """Run `server` on one directory, from its first object in the bucket `first` on."""
     s3, console, metrics, node, *_ = free_ports(6)
     access = Access(endpoint=f"http://127.0.0.1:{s3}", access_key="bench", secret_key="a" * 16)
     variables = {
@@ -36,12 +51,12 @@ def start_and_stop(program: list[str], checkout: Path, data: Path) -> tuple[floa
         "MINIO_ROOT_USER": access.access_key,
         "MINIO_ROOT_PASSWORD": access.secret_key,
         "MINIO_UPDATE": "off",
+        "OBJSTORE_HOME": str(data),  # `benchmarks.processes` finds the runner by it
         "OBJSTORE_METRICS_PORT": str(metrics),
         "OBJSTORE_NODE_PORT": str(node),
     }
     addresses = [f"--address=127.0.0.1:{s3}", f"--console-address=127.0.0.1:{console}"]
-    command, log = [*program, "server", *addresses, str(data)], data.with_name("output")
-    began = time.monotonic()
+    command, log = [*program, "server", *addresses, *flags, str(data)], data.with_name("output")
     with (
         log.open("a") as output,
         subprocess.Popen(command, cwd=checkout, env=variables, stdout=output, stderr=output) as one,
@@ -51,12 +66,9 @@ def start_and_stop(program: list[str], checkout: Path, data: Path) -> tuple[floa
                 if one.poll() is not None:
                     raise RuntimeError(log.read_text())
                 time.sleep(0.03)
-            start_s = time.monotonic() - began
-            time.sleep(RUN_FOR_S)
+            yield Signer(access)
         finally:
-            began = time.monotonic()
             one.terminate()
-    return start_s, time.monotonic() - began
 
 
 async def _write(signer: Signer) -> bool:

@@ -12,25 +12,26 @@ import logging
 import os
 from collections.abc import Coroutine, Sequence
 from concurrent.futures import ThreadPoolExecutor
+from dataclasses import asdict
 from typing import Any, Literal
 from uuid import UUID
+from weakref import WeakSet
 
 from objstore_core.base.config import NEVER, Config
 from objstore_core.base.db.pools import Lanes
-from objstore_core.base.errors import InvalidArgument
+from objstore_core.base.errors import InvalidArgument, SegmentClosed
 from objstore_core.base.io.malloc import keep_freed_buffers
 from objstore_core.base.names import new_id
-from storage_nodes.cluster.capacity import is_full
 from storage_nodes.cluster.fleet import Avoided, Fleet
 from storage_nodes.cluster.inventory import Inventory
-from storage_nodes.cluster.placement import in_group
+from storage_nodes.cluster.shortage import LEASE_SEGMENTS, Shortage
 from storage_nodes.located import Located, Stored
 from storage_nodes.policy import Ack, policy
 from storage_nodes.read.damage import Damage
 from storage_nodes.read.race import Pace
 from storage_nodes.read.reader import Reader
 from storage_nodes.read.shard_reads import ShardReads
-from storage_nodes.read.stream import Refresh, Stream
+from storage_nodes.read.stream import Refresh, Stream, windows
 from storage_nodes.segment_rows import SegmentRows
 from storage_nodes.write.batches import SMALLEST, Batches
 from storage_nodes.write.own_segments import OwnSegments
@@ -65,7 +66,9 @@ class Segments:
         self.shards = ShardReads(fleet)
         self.reader = Reader(self.shards, rows, self.damage, Pace())
         avoided = self._avoided = Avoided()
-        self._segment_size = config.coding.segment_size
+        self._rows = rows
+        self._shortage: Shortage | None = None
+        self._streams: WeakSet[Stream] = WeakSet()
         self._inventory: Inventory | None = None
         self._threads = ThreadPoolExecutor(_THREADS, "segments")
         self._lease_s = config.packing.lease_s
@@ -97,6 +100,8 @@ class Segments:
         segments = cls(rows, inventory, config)
         segments._closers = [inventory, leases]
         segments._inventory = inventory
+        shortage = Shortage(lanes, inventory, config.coding.segment_size, segments._avoided)
+        segments._shortage = segments._packs.shortage = segments._own.shortage = shortage
         segments.is_database_full = inventory.is_database_full
         segments.is_database_outdated = inventory.is_database_outdated
         segments.start()
@@ -123,11 +128,33 @@ class Segments:
 
     def is_full(self, policy_name: str, ack: str) -> bool:
         """Whether lack of space explains a write that found too few drives."""
-        if self._inventory is None:
+        if self._shortage is None:
             return False
         copies = policy(policy_name).acknowledged_copies(_ack(ack))
-        drives = in_group(self._inventory.drives.values(), policy(policy_name))
-        return is_full(drives, copies, self._segment_size, self._avoided.full())
+        return self._shortage.is_full(policy_name, copies)
+
+    async def make_room(self) -> None:
+        """Wait while deleted data is freed, for a caller that would refuse a write untried."""
+        if self._shortage is not None and self._inventory is not None:
+            await self._shortage.reclaim()
+            self.is_database_full = self._inventory.is_database_full
+
+    async def read_back(self, written: Sequence[Stored], policy_name: str) -> None:
+        """Read bytes that are not committed yet from the drives. Raises unless all verify."""
+        for one in written:
+            if (row := await self._rows.whereabouts(one.segment_id)) is None:
+                raise SegmentClosed(segment=one.segment_id)
+            located = Located(
+                segment_id=one.segment_id,
+                policy=policy_name,
+                offset=one.offset,
+                record_size=one.record_size,
+                skip=0,
+                length=one.length,
+                **asdict(row),
+            )
+            for window in windows([located], 0, one.length):
+                await self.reader.read(*window)
 
     async def count_reachable(self, enough: int, group: str) -> int:
         """How many writable drives answer this process now; stops counting at `enough`."""
@@ -155,7 +182,9 @@ class Segments:
         self, locateds: Sequence[Located], start: int, stop: int, refresh: Refresh | None = None
     ) -> Stream:
         """Bytes [start, stop) of extents that follow one another, window by window."""
-        return Stream(self.reader, locateds, start, stop, refresh)
+        stream = Stream(self.reader, locateds, start, stop, refresh)
+        self._streams.add(stream)
+        return stream
 
     async def close(self) -> None:
         """Seal what is open, tell what was noticed, give everything back."""
@@ -190,6 +219,10 @@ class Segments:
             ticks += 1
             if ticks % _EXPIRE_TICKS == 0:
                 self.shards.expire()
+            if self._shortage is not None and self._shortage.drives(LEASE_SEGMENTS):
+                self.shards.forget_drives(self._shortage.drives())
+                needed = {one for stream in self._streams for one in stream.needed_segments()}
+                await self._shortage.lease(needed)
 
 
 def _ack(ack: str) -> Ack:

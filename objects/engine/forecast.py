@@ -26,12 +26,18 @@ async def require_writable(store: Store, bucket: BucketView) -> None:
     """Raise if the bucket can take no object at all now."""
     if bucket.role:
         raise directory.unavailable(bucket.name)
-    segments = store.segments
-    if segments.is_database_full or segments.is_full(bucket.policy_for(STANDARD), bucket.ack):
-        raise StorageFull()
+    if _is_full(store, bucket):
+        await store.segments.make_room()
+        if _is_full(store, bucket):
+            raise StorageFull()
     audit = bucket.documents.get(BucketAudit.KIND)
     if audit and await store.lanes.fetch_one(MISC, _FULL_BACKLOG, (bucket.id, audit)):
         raise AuditUnavailable()
+
+
+def _is_full(store: Store, bucket: BucketView) -> bool:
+    segments = store.segments
+    return segments.is_database_full or segments.is_full(bucket.policy_for(STANDARD), bucket.ack)
 
 
 async def quota_outcome(

@@ -104,7 +104,9 @@ class Intake:
     ) -> Taken:
         """Receive a body and make it durable. Size and digests are those of the plaintext."""
         if self.segments.is_database_full:
-            raise StorageFull(DATABASE_FULL)
+            await self.segments.make_room()
+            if self.segments.is_database_full:
+                raise StorageFull(DATABASE_FULL)
         try:
             return await self._take(body, draft, policy, ack, name, encryptor)
         except (NotEnoughDrives, QuorumNotMet) as error:

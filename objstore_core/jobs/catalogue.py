@@ -145,7 +145,8 @@ DRAIN = Family(
 )
 RECLAIM = Family(
     name="reclaim",
-    does="Frees all space that deleted and replaced data still take, on request.",
+    does="Frees the space of deleted and replaced data, on request or when writes find no room.",
+    subject="shortage, or nothing",
     slice_s=3.0,
 )
 SURVEY = Family(

@@ -27,6 +27,7 @@ import psycopg
 from psycopg import sql
 
 from objstore_core.base.io.files import replace_durably
+from objstore_core.base.settings.sections import drive_reserve
 from objstore_site.hosts.membership import Membership
 from objstore_site.local import (
     database_path,
@@ -98,11 +99,13 @@ def memory_settings(shared_buffers_bytes: int) -> dict[str, str]:
 def wal_settings(size_bytes: int, free_bytes: int) -> dict[str, str]:
     """What a small or nearly full disk changes in `TUNING`."""
     size_mib, free_mib = size_bytes >> 20, free_bytes >> 20
+    # WAL that grows after the drives have filled must fit into their reserve.
+    share_mib = min(size_mib // 16, drive_reserve(size_bytes, 0, None) >> 21)
     found = {}
     if size_mib < LARGE_DISK_MIB:
-        found["max_slot_wal_keep_size"] = f"{max(64, size_mib // 16)}MB"
+        found["max_slot_wal_keep_size"] = f"{max(64, share_mib)}MB"
     if size_mib < LARGE_DISK_MIB or free_mib < 4096:
-        most_mib = max(32, min(size_mib // 16, free_mib // 4))  # at least two segments
+        most_mib = max(32, min(share_mib, free_mib // 4))  # at least two segments
         found |= {"max_wal_size": f"{most_mib}MB", "min_wal_size": f"{min(most_mib, 256)}MB"}
     return found
 

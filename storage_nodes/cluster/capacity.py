@@ -4,6 +4,7 @@ from collections import Counter
 from collections.abc import Collection, Iterable
 
 from storage_nodes.cluster.inventory import DriveView
+from storage_nodes.cluster.placement import pack_size
 
 
 def is_full(
@@ -15,7 +16,7 @@ def is_full(
     """
     working = [drive for drive in drives if drive.can_take(0) and drive.size_bytes]
     # Drives on one file system share its free space.
-    slots = {drive.disk: drive.available_bytes // segment_size for drive in working}
+    slots = {one.disk: one.available_bytes // pack_size([one], segment_size) for one in working}
     candidates = Counter(drive.disk for drive in working if drive.id not in refused)
     fitting = sum(min(count, slots[disk]) for disk, count in candidates.items())
     return fitting < copies <= len(working)

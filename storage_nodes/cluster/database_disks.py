@@ -19,6 +19,7 @@ from django.db.models.functions import Now
 from objstore_core.base import clock
 from objstore_core.base.config import config
 from objstore_core.base.observability import metrics
+from objstore_core.base.settings.sections import drive_reserve
 from objstore_core.django_helpers import statements
 from objstore_core.jobs.models import DatabaseDisk
 from storage_nodes.cluster.inventory import DATABASE_DISK_STALE_S, IS_DATABASE_FULL
@@ -137,7 +138,7 @@ def publish() -> None:
 def _measure(data: Path, path: Path, was_full: bool) -> Measurement:
     usage, reserve = shutil.disk_usage(path), config().database.reserve_bytes
     if reserve is None:
-        reserve = min(1 << 30, usage.total // 10)
+        reserve = drive_reserve(usage.total, 0, None) // 2
     if usage.free < reserve * (_RESUME_FACTOR if was_full else 1):
         state = DatabaseDisk.FULL
     elif usage.free < reserve + min(WAL_BYTES, usage.total // 4):

@@ -55,6 +55,11 @@ class Avoided:
         """The drives that failed for lack of space."""
         return self._failed_with(DriveFull.code)
 
+    def forget_full(self) -> None:
+        """Space has been freed since those failed."""
+        for drive_id in self.full():
+            del self._until[drive_id], self._why[drive_id]
+
     def unreachable(self) -> set[int]:
         """The drives that failed because their node did not answer."""
         return self._failed_with(NodeUnreachable.code)

@@ -20,7 +20,7 @@ from objstore_core.base import notices
 from objstore_core.base.config import Config, Nodes
 from objstore_core.base.db.pools import MISC, Lanes
 from objstore_core.base.errors import DriveGone, StoreError
-from storage_nodes.cluster.placement import machine_of
+from storage_nodes.cluster.placement import machine_of, pack_size
 from storage_nodes.node.disk import Disk
 from storage_nodes.node.host import this_host
 from storage_nodes.node.keyfile import NodeKey, load
@@ -96,7 +96,7 @@ class DriveView:
             self.state == "active"
             and self.node_state == "up"
             and self.weight > 0
-            and self.available_bytes >= segment_size
+            and self.available_bytes >= pack_size([self], segment_size)
         )
 
 

@@ -19,7 +19,11 @@ from math import log
 from typing import NamedTuple, Protocol, TypeVar
 from uuid import UUID
 
-from storage_nodes.policy import StoragePolicy
+from storage_nodes.policy import LARGEST_PACKED, StoragePolicy
+
+# A pack takes at most one part in so many of a drive, but always has room for the largest record.
+_PACKS_PER_DRIVE = 128
+_SMALLEST_PACK = LARGEST_PACKED + (1 << 20)
 
 
 class Candidate(Protocol):
@@ -79,6 +83,12 @@ class Spread(NamedTuple):
 def in_group(drives: Iterable[Drive], policy: StoragePolicy) -> list[Drive]:
     """The drives that may hold data of this policy."""
     return [drive for drive in drives if drive.group == policy.group]
+
+
+def pack_size(drives: Iterable[Candidate], segment_size: int) -> int:
+    """The bytes that a new pack allocates on these drives: fewer on a small disk."""
+    sizes = (max(_SMALLEST_PACK, one.size_bytes // _PACKS_PER_DRIVE >> 20 << 20) for one in drives)
+    return min([segment_size, *sizes])
 
 
 def weighted_capacity(drive: Candidate) -> float:

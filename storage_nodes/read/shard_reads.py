@@ -10,6 +10,7 @@ it: its descriptor is closed with the last of them.
 
 import asyncio
 from collections import OrderedDict
+from collections.abc import Collection
 from uuid import UUID
 
 from objstore_core.base import clock
@@ -129,6 +130,11 @@ class ShardReads:
     def forget(self, name: ShardName) -> None:
         """Open it anew next time: what is held may be of a file that was taken away."""
         self._open.pop((name.segment.int, name.epoch, name.index), None)
+
+    def forget_drives(self, drive_ids: Collection[int]) -> None:
+        """Drop the readers of these drives, so that their deleted files free space at once."""
+        for key in [key for key, shard in self._open.items() if shard.drive_id in drive_ids]:
+            del self._open[key]
 
     def expire(self) -> None:
         """Drop what has not been used since the last call, or is old. Called twice a minute."""

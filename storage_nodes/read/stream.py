@@ -38,6 +38,7 @@ class Stream:
     """The bytes [start, stop) of extents that follow one another. Belongs to one consumer."""
 
     __slots__ = (
+        "__weakref__",
         "_ahead",
         "_at",
         "_cached",
@@ -93,10 +94,14 @@ class Stream:
         self._ahead = None if self._cached else self._start()
         return piece
 
+    def needed_segments(self) -> list[UUID]:
+        """The segments that must stay readable until the stream ends."""
+        return [one.segment_id for one in self._locateds] if self._at < self._stop else []
+
     async def close(self) -> None:
         """Stop reading ahead. Harmless when repeated."""
         task, self._ahead = self._ahead, None
-        self._windows = iter(())
+        self._windows, self._locateds = iter(()), ()
         self._span = self._cached = None
         if task is not None:
             task.cancel()

@@ -27,7 +27,9 @@ from objstore_core.base.errors import (
 from objstore_core.base.names import new_id
 from storage_nodes.cluster.fleet import Avoided, Fleet
 from storage_nodes.cluster.placement import in_group, place, replace
+from storage_nodes.cluster.shortage import Shortage
 from storage_nodes.erasure.striping import Striping
+from storage_nodes.formats.pack_format import GROUP_ALIGNMENT, aligned, record_length
 from storage_nodes.formats.shard_file import HEADER_SIZE, ShardHeader, footer_size
 from storage_nodes.formats.shard_name import ShardName
 from storage_nodes.located import Stored
@@ -83,6 +85,7 @@ class OwnSegments:
         self._threads = threads
         self._avoided = avoided
         self._grace_s = grace_s
+        self.shortage: Shortage | None = None
         self._unit_bytes = min(UNIT_BYTES, settings.segment_size)
         self._leased: dict[UUID, float | None] = {}  # until when to renew; None: for now
 
@@ -91,9 +94,16 @@ class OwnSegments:
     ) -> Sink:
         """A new segment: coded if it should be and there are drives for that, else copies.
 
-        `size`: the bytes to come, if that is known. Room for coded ones is set aside: a drive that
+        `size`: the bytes to come, if that is known. Room for them is set aside: a drive that
         has none is passed over now, and what is written bit by bit lies in one piece.
         """
+        begin = partial(self._begin, policy_name, ack, is_coded, size)
+        if self.shortage is None:
+            return await begin()
+        copies = policy(policy_name).acknowledged_copies(ack)
+        return await self.shortage.with_room(begin, policy_name, copies)
+
+    async def _begin(self, policy_name: str, ack: Ack, is_coded: bool, size: int | None) -> Sink:
         code = policy(policy_name)
         segment_id = new_id()
         if is_coded and code.layout == "coded":
@@ -105,7 +115,7 @@ class OwnSegments:
         quorum = staged.acknowledged_copies(ack)
         if len(drives) < quorum:
             raise NotEnoughDrives(needed=quorum, healthy=len(drives))
-        return await self._begin_staged(segment_id, policy_name, staged, drives, quorum)
+        return await self._begin_staged(segment_id, policy_name, staged, drives, quorum, size)
 
     def can_code(self, policy_name: str) -> bool:
         """Whether a segment begun now would be coded as it is written."""
@@ -186,11 +196,19 @@ class OwnSegments:
         staged: StoragePolicy,
         drives: list[int],
         quorum: int,
+        size: int | None,
     ) -> StagedSink:
+        # The record's header and table belong to the segment as well.
+        capacity = max(1, self._settings.segment_size // self._unit_bytes - 1) * self._unit_bytes
+        room = None
+        if size is not None:
+            room = HEADER_SIZE + aligned(record_length(min(size, capacity)), GROUP_ALIGNMENT)
         drives = drives + [0] * (staged.copies - len(drives))
         await self._rows.open_own(segment_id, policy_name, drives, None)
         self._leased[segment_id] = None
-        fanout = await self._create_all(segment_id, staged, drives, cell_size=0, quorum=quorum)
+        fanout = await self._create_all(
+            segment_id, staged, drives, cell_size=0, quorum=quorum, room=room
+        )
         return StagedSink(
             segment_id,
             drives,
@@ -198,8 +216,7 @@ class OwnSegments:
             self._rows,
             self._threads,
             unit_size=self._unit_bytes,
-            # The record's header and table belong to the segment as well.
-            capacity=max(1, self._settings.segment_size // self._unit_bytes - 1) * self._unit_bytes,
+            capacity=capacity,
         )
 
     async def _create_all(

@@ -12,6 +12,7 @@ import asyncio
 import logging
 from collections.abc import Sequence
 from dataclasses import dataclass
+from functools import partial
 from typing import BinaryIO
 from uuid import UUID
 
@@ -29,7 +30,8 @@ from objstore_core.base.failpoints import declare
 from objstore_core.base.names import new_id
 from objstore_core.base.observability import metrics
 from storage_nodes.cluster.fleet import Avoided, Fleet
-from storage_nodes.cluster.placement import Candidate, Spread, in_group, place
+from storage_nodes.cluster.placement import Candidate, Spread, in_group, pack_size, place
+from storage_nodes.cluster.shortage import Shortage
 from storage_nodes.formats.shard_file import ShardHeader
 from storage_nodes.formats.shard_name import ShardName, first_copy
 from storage_nodes.located import Stored
@@ -67,6 +69,9 @@ class _Lane:
     spare: Pack | None = None
     opening: "asyncio.Task[Pack] | None" = None
     keep_until: float = 0.0
+    # The size of the newest pack, and how much of it is used when the next is opened.
+    capacity: int = 0
+    spare_from: int = 0
 
 
 class Packs:
@@ -86,7 +91,7 @@ class Packs:
         self._fleet = fleet
         self._settings = settings
         self._segment_size = segment_size
-        self._spare_from = segment_size // 4 * 3
+        self.shortage: Shortage | None = None
         self._later = later
         self._lanes: dict[str, _Lane] = {}
         self._sealing: set[asyncio.Task[None]] = set()
@@ -121,7 +126,7 @@ class Packs:
             pack = lane.pack
             if pack is None or not pack.takes(length):
                 pack = await self._fresh(lane, policy_name, quorum, length)
-            elif pack.used > self._spare_from and not lane.spare and not lane.opening:
+            elif pack.used > lane.spare_from and not lane.spare and not lane.opening:
                 self._open_soon(lane, policy_name, quorum)
             answer = pack.append(version_id, pieces, length, quorum)
             try:
@@ -217,7 +222,11 @@ class Packs:
     def _open_soon(self, lane: _Lane, policy_name: str, quorum: int) -> None:
         if self._is_closed:
             raise SegmentClosed("The store is stopping.")
-        lane.opening = asyncio.create_task(self._open(lane, policy_name, quorum))
+        opening = partial(self._open, lane, policy_name, quorum)
+        shortage = self.shortage
+        lane.opening = asyncio.create_task(
+            shortage.with_room(opening, policy_name, quorum) if shortage else opening()
+        )
         lane.opening.add_done_callback(lambda task: self._opened(lane, task))
 
     def _opened(self, lane: _Lane, task: "asyncio.Task[Pack]") -> None:
@@ -240,16 +249,18 @@ class Packs:
             if len(chosen) < quorum:
                 raise NotEnoughDrives(needed=quorum, healthy=len(chosen))
             wanted = len(chosen)
+            lane.capacity = pack_size(drives, self._segment_size)
+            lane.spare_from = lane.capacity // 4 * 3
             chosen += [0] * (staged.copies - wanted)
             await self._rows.open_pack(segment_id, policy_name, chosen)
             await OPENED.reach()
             files = await asyncio.gather(
-                *(self._create(segment_id, staged, at, drive) for at, drive in enumerate(chosen))
+                *(self._create(segment_id, lane, at, drive) for at, drive in enumerate(chosen))
             )
             created = sum(file is not None for file in files)
             if created == wanted or (attempt == ATTEMPTS and created >= quorum):
                 placed = list(zip(chosen, files, strict=True))
-                pack = self._begin(segment_id, policy_name, staged, placed)
+                pack = self._begin(segment_id, policy_name, lane, placed)
                 if _could_spread(pack.holders, healthy, lane, segment_id):
                     lane.keep_until = clock.monotonic() + PLACEMENT_RETRY_S
                 return pack
@@ -260,7 +271,7 @@ class Packs:
         self,
         segment_id: UUID,
         policy_name: str,
-        staged: StoragePolicy,
+        lane: _Lane,
         files: list[tuple[int, ShardFile | None]],
     ) -> Pack:
         pack = Pack(
@@ -268,8 +279,8 @@ class Packs:
             epoch=1,
             policy_name=policy_name,
             files=files,
-            quorum=staged.copies_fast,
-            capacity=self._segment_size,
+            quorum=lane.staged.copies_fast,
+            capacity=lane.capacity,
             lag_s=self._settings.lag_s,
             on_closing=self._seal_soon,
             on_bad_drive=self._bad_drive,
@@ -279,19 +290,19 @@ class Packs:
         return pack
 
     async def _create(
-        self, segment_id: UUID, staged: StoragePolicy, index: int, drive_id: int
+        self, segment_id: UUID, lane: _Lane, index: int, drive_id: int
     ) -> ShardFile | None:
         if drive_id == 0:
             return None
         name = ShardName(segment_id, 1, index)
-        header = ShardHeader.of_copy(self._fleet.cluster, name, staged.copies)
+        header = ShardHeader.of_copy(self._fleet.cluster, name, lane.staged.copies)
         try:
             return await self._fleet.store(drive_id).create(
                 name,
                 purpose="pack",
-                size_bytes=self._segment_size + len(header.pack()),
+                size_bytes=lane.capacity + len(header.pack()),
                 header=header.pack(),
-                uncached=index != first_copy(segment_id, staged.copies),
+                uncached=index != first_copy(segment_id, lane.staged.copies),
             )
         except (StoreError, OSError) as why:
             self._bad_drive(drive_id, str(why))

@@ -54,6 +54,12 @@ class MemorySegments:
         self.unsettled = 0
         self.reads = 0
 
+    async def make_room(self):
+        pass
+
+    async def read_back(self, written, policy_name):
+        pass
+
     def is_full(self, policy_name, ack):
         return False
 

@@ -21,6 +21,7 @@ from objects.metadata.commits import Row
 from objects.metadata.found import Found, VersionView
 from objects.metadata.outcomes import refusal
 from objects.models import RemoteCopy, Transfer
+from objects.services import table_guard
 from objects.store import Store
 from objects.tiers import copies, last_read, remote, transfers
 from objects.tiers.registered import checked_tier
@@ -30,6 +31,7 @@ from objects.values.tier_state import Placement, Tiering
 from objstore_core.base import clock
 from objstore_core.base.errors import PreconditionFailed
 from objstore_core.jobs.catalogue import REENCODE, RESTORE, TRANSITION, Family
+from storage_nodes.policy import policy as policy_named
 
 # The most that one step writes to the drives, in blobs. From a slow tier it takes fewer.
 STEP_CHUNKS = 8
@@ -52,6 +54,8 @@ async def transition(store: Store, found: Found) -> Result:
     state = version.tiering
     if state.target is None:
         return Result.UNCHANGED
+    if bucket.plan.is_warehouse and await _would_break_a_table(store, found):
+        return await cancel(store, found)
     if state.next_level is not None:
         return await _change_level(store, found, state.next_level)
     if state.tier == state.target:
@@ -101,6 +105,20 @@ async def cancel(store: Store, found: Found) -> Result:
     _, version = subject(found)
     unqueued = version.tiering._replace(target=None, next_level=None)
     return await commit(store, found, placement_of(version)._replace(tiering=unqueued), None)
+
+
+async def _would_break_a_table(store: Store, found: Found) -> bool:
+    """The move may have been queued before the table was registered, or its catalog turned on."""
+    bucket, version = subject(found)
+    state, key = version.tiering, found.question.key
+    assert key is not None
+    assert state.target is not None
+    if state.next_level is not None:
+        archives = state.next_level in ARCHIVE_TIERS and state.next_level != state.level
+    else:
+        is_new_class = state.target != version.storage_class
+        archives = is_new_class and table_guard.is_archive(bucket.storage_class(state.target))
+    return archives and version.is_latest and (await table_guard.load(store, bucket)).protects(key)
 
 
 async def _change_level(store: Store, found: Found, level: str) -> Result:
@@ -270,9 +288,16 @@ async def _take(
 ) -> Taken:
     bucket, version = subject(found)
     async with aclosing(StoredRange(store, found, start, stop, uses_tiers=job.external)) as body:
-        return await store.intake.take(
+        taken = await store.intake.take(
             body, Draft(), policy=placement.storage_policy, ack=bucket.ack, name=version.id
         )
+    try:
+        if not policy_named(placement.storage_policy).parity:  # nothing could repair it later
+            await store.segments.read_back(taken.stored, placement.storage_policy)
+    except BaseException:
+        taken.close()
+        raise
+    return taken
 
 
 async def _commit_row(store: Store, found: Found, row: Row, taken: Taken | None = None) -> Result:

@@ -51,7 +51,7 @@ def _parsed_default(declared: Field[Any]) -> object:
 def drive_reserve(size_bytes: int, fraction: float, reserve_bytes: int | None) -> int:
     """The bytes that stay free on a file system of this size."""
     if reserve_bytes is None:
-        reserve_bytes = min(2 << 30, size_bytes // 5)
+        reserve_bytes = min(2 << 30, size_bytes // 5, max(128 << 20, (size_bytes - (3 << 29)) // 5))
     return max(int(size_bytes * fraction), reserve_bytes)
 
 
@@ -63,7 +63,7 @@ class Database:
     allow_foreign_tables: bool = setting("false", "Create a new store's tables in a database that already holds those of another application.")
     serve_outdated: bool = setting("false", "Serve requests although the database is older than the drives and may lack revocations or locks. Revoked keys then work until `objstore reconcile`.")
     shared_buffers: int = setting("auto", "Page cache of the embedded server. `auto` is a 16th of the machine's or container's memory, from 32 to 256 MiB, or a 128th if that is more. A vacuum may use half as much again, up to 128 MiB.", kind=text.size_or_share_of_memory)
-    reserve_bytes: int | None = setting("", "Writes are refused while the embedded server's disk has less free space than this; 0 never refuses them. If empty, it is 1 GiB or a tenth of the disk, whichever is less.", kind=text.optional_size)
+    reserve_bytes: int | None = setting("", "Writes are refused while the embedded server's disk has less free space than this; 0 never refuses them. If empty, it is half the default of `nodes.reserve_bytes`, so at most 1 GiB.", kind=text.optional_size)
     lookup_connections: int = setting("1", "Connections per gateway worker for batched lookups.", kind=text.positive)
     commit_connections: int = setting("1", "Connections per gateway worker for commit batches.", kind=text.positive)
     waiting_connections: int = setting("1", "Connections per gateway worker for commits that wait for a lock.", kind=text.positive)
@@ -229,7 +229,7 @@ class Nodes:
     gone_after_s: float = setting("10", "How long a drive may be missing before it is marked gone and its shards are repaired.", kind=text.positive_number)
     poll_s: float = setting("1", "Interval between node health checks.", kind=text.positive_number)
     reserve_fraction: float = setting("0.05", "Fraction of each drive to keep free.", kind=text.fraction)
-    reserve_bytes: int | None = setting("", "Bytes to keep free on each drive; the larger reserve applies. If empty, it is 2 GiB or a fifth of the disk, whichever is less.", kind=text.optional_size)
+    reserve_bytes: int | None = setting("", "Bytes to keep free on each drive; the larger reserve applies. If empty, it is a fifth of what the disk has beyond 1.5 GiB, between 128 MiB and 2 GiB, and at most a fifth of the disk.", kind=text.optional_size)
     request_timeout_s: float = setting("10", "Timeout of a request to a node.", kind=text.positive_number)
 
     def reserve(self, size_bytes: int) -> int:

@@ -22,6 +22,7 @@ from objstore_core.jobs import control
 from objstore_core.jobs.catalogue import COMPACT, REPAIR
 from objstore_core.jobs.enqueue import enqueue
 from objstore_core.jobs.step import Step
+from storage_nodes.cluster.placement import pack_size
 from storage_nodes.erasure.coded_layout import CodedLayout
 from storage_nodes.maintenance import coded_space, copies, layouts
 from storage_nodes.maintenance.gather import Gathering
@@ -73,14 +74,14 @@ def compact(subject: str, cursor: Any, context: Context) -> Iterator[Step]:
 
 def merge(sparse: Sequence[Sparse], here: Storage, context: Context) -> Iterator[int]:
     """Rewrite these segments; yields how many each new segment has replaced."""
-    for group in _together(sparse):
+    for group in _together(sparse, here):
         yield _move(group, here, context)
 
 
 def rewrite_all(segments: Sequence[Sparse], here: Storage, context: Context) -> Iterator[int]:
     """`merge`, even if that frees no room or holds up deletes. It leaves the reserve alone."""
     crowded = [[one] for one in segments if one.extents > targets.MOST_EXTENTS]
-    for group in (*_together(segments), *crowded):
+    for group in (*_together(segments, here), *crowded):
         yield _move(group, here, context, is_for_room=False)
 
 
@@ -92,9 +93,9 @@ def read_space(row: SegmentRow, here: Storage, bad: dict[int, str]) -> bytearray
     return run(copies.read(layout, here.stores)).content
 
 
-def _together(sparse: Sequence[Sparse]) -> Iterator[list[Sparse]]:
+def _together(sparse: Sequence[Sparse], here: Storage) -> Iterator[list[Sparse]]:
     """Those of one policy, as many as one segment has room for and may move at once."""
-    most = config().coding.segment_size
+    most = pack_size(here.drives.values(), config().coding.segment_size)
     groups: dict[str, list[Sparse]] = {}
     for one in sparse:
         if one.extents > targets.MOST_EXTENTS:
@@ -118,10 +119,9 @@ def _move(
         return 0
     wanted = policy(group[0].policy)
     gathering = Gathering(new_id())
-    purpose: Purpose = "shard"
+    purpose: Purpose = "moved" if is_for_room else "shard"
     drives = targets.drives_for(gathering.target, wanted, here)
     if is_for_room and len(drives) < wanted.width:
-        purpose = "moved"
         drives = targets.full_drives_for(gathering.target, wanted, here)
     if len(drives) < wanted.width:
         return 0  # the next round may find more

@@ -27,6 +27,7 @@ from storage_nodes.maintenance.copies import Copies, Space
 from storage_nodes.maintenance.gather import Gathering, gathered_size
 from storage_nodes.maintenance.layouts import SegmentRow
 from storage_nodes.policy import StoragePolicy, policy
+from storage_nodes.stores.base import Purpose
 from workers.helpers import targets
 from workers.helpers.named import copies_of
 from workers.helpers.storage import Storage, run, storage
@@ -44,6 +45,8 @@ STAND_BACK_S = 5.0
 CHANGED = "the segment was modified concurrently"
 CHANGED_AFTER_S = 1.0
 MOST_SOURCES = 64
+# Encoding frees more space than it takes, so it may use part of the reserve.
+_PURPOSE: Purpose = "moved"
 UNREADABLE = "a record is unreadable in every copy of the segment"
 
 CLAIMED = declare("encode.claimed", point="C12", doc="the job is claimed, nothing written")
@@ -95,7 +98,7 @@ def _code(
     )
     swapped = False
     try:
-        run(encoder.write(layout, space.content, here.stores))
+        run(encoder.write(layout, space.content, here.stores, _PURPOSE))
         VERIFIED.hit()
         yield Step(done=2, total=3)
         context.check()
@@ -136,7 +139,7 @@ def _gather(
         yield Step(done=done, total=len(rows) + 1)
     if not gathering.content:
         return
-    if not targets.move(gathering, taken, drives, wanted, here, context):
+    if not targets.move(gathering, taken, drives, wanted, here, context, _PURPOSE):
         raise NotYet(CHANGED, after_s=CHANGED_AFTER_S)
     yield Step(done=len(rows) + 1, total=len(rows) + 1)
 
@@ -185,6 +188,8 @@ def _has_waited(row: SegmentRow) -> bool:
 
 def _drives(segment_id: UUID, wanted: StoragePolicy, here: Storage) -> list[int]:
     drives = targets.drives_for(segment_id, wanted, here)
+    if len(drives) < wanted.width:
+        drives = targets.full_drives_for(segment_id, wanted, here)
     if len(drives) < wanted.width:
         reason = f"{wanted.name} needs {wanted.width} writable drives, found {len(drives)}"
         raise NotYet(reason, after_s=DRIVES_AFTER_S)

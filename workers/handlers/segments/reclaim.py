@@ -20,9 +20,10 @@ from objstore_core.base.wording import counted
 from objstore_core.django_helpers import statements
 from objstore_core.jobs.catalogue import RECLAIM
 from objstore_core.jobs.step import NotYet, Step
+from storage_nodes.cluster.shortage import SUBJECT as SHORTAGE
 from storage_nodes.maintenance import layouts
 from storage_nodes.models import Drive
-from workers.handlers.segments import collect, compact, encode
+from workers.handlers.segments import collect, compact, encode, shortage
 from workers.helpers.holding import wait_if_held
 from workers.helpers.storage import Storage, run, storage
 from workers.runtime.context import Context
@@ -59,6 +60,9 @@ class _Phase:
 @handles(RECLAIM)
 def reclaim(subject: str, cursor: Any, context: Context) -> Iterator[Step]:
     """Progress counts phases."""
+    if subject == SHORTAGE:
+        yield from shortage.relieve(cursor, context)
+        return
     here, start = storage(), str(UUID(int=0))
     phases = (_seal, _encode, _compact, _bury, _trash, _purge)
     done, began, after = cursor or (0, _now(), start)

@@ -1,0 +1,163 @@
+"""Frees space within seconds for writes that are waiting: the `reclaim` job's subject `shortage`.
+
+It works in short rounds, because encoding and compaction need the space that earlier rounds free.
+Files still wait for the journal and for a complete successor, as in `collect`.
+"""
+
+from __future__ import annotations
+
+import time
+from collections.abc import Iterator
+from contextlib import suppress
+from dataclasses import dataclass
+from uuid import UUID
+
+from objects.maintenance import rewrite
+from objstore_core.base import clock
+from objstore_core.base.config import config
+from objstore_core.base.errors import DriveFull, StoreError
+from objstore_core.django_helpers import statements
+from objstore_core.jobs.catalogue import COLLECT, COMPACT, ENCODE, JOURNAL, Family
+from objstore_core.jobs.enqueue import enqueue
+from objstore_core.jobs.step import NotYet, Step
+from storage_nodes.cluster.shortage import SHORT_SEGMENTS
+from storage_nodes.maintenance import layouts
+from storage_nodes.models import Drive
+from workers.handlers.segments import collect, compact, encode
+from workers.helpers.holding import wait_if_held
+from workers.helpers.storage import Storage, run, storage
+from workers.runtime.context import Context
+
+# Within this time, every reader has leased the deleted segments that it needs, and closed the rest.
+READERS_S = 1.5
+REWRITE_S = 0.7
+JOURNAL_S = 5.0
+COMPACT_BELOW = 0.9
+# Uploads that share a segment have committed by then.
+RESTED_S = 1.0
+_START = UUID(int=0)
+
+_IS_PAUSED = "SELECT paused FROM job_family WHERE name = %s"
+_IS_ENCODING = "SELECT true FROM job WHERE family = 'encode' AND state = 'leased' LIMIT 1"
+_STAGED = """
+state = 'sealed' AND layout = 'replicated' AND starts_with(storage_policy, 'ec-')
+AND drives && %s::integer[] AND id::text NOT IN (
+    SELECT key FROM job WHERE family = 'encode' AND state IN ('leased', 'paused'))
+ORDER BY id LIMIT 100
+"""
+# A row of the present or a later epoch may announce files that a job is still writing.
+_REPLACED = """
+SELECT r.id FROM retired_layout r JOIN segment s ON s.id = r.segment_id
+ WHERE r.trashed_at IS NULL AND r.drives && %s::integer[]
+   AND (s.state = 'dead' OR r.epoch < s.epoch)
+   AND r.not_before <= clock_timestamp() + make_interval(secs => %s)
+"""
+_END_GRACE = """
+UPDATE retired_layout r SET not_before = least(not_before, clock_timestamp()) FROM segment s
+ WHERE r.id = ANY (%s) AND s.id = r.segment_id AND (s.lease_until > clock_timestamp()) IS NOT TRUE
+"""
+_AWAITS_JOURNAL = """
+SELECT true FROM retired_layout WHERE id = ANY (%s) AND since >= (SELECT journal_covers()) LIMIT 1
+"""
+_TRASHED = "SELECT true FROM retired_layout WHERE id = ANY (%s) AND trashed_at IS NOT NULL LIMIT 1"
+
+
+def relieve(cursor: str | None, context: Context) -> Iterator[Step]:
+    """Run rounds until no drive is short of space, or nothing more can be freed."""
+    wait_if_held()
+    after, done = UUID(cursor) if cursor else _START, 0
+    while not _is_paused(COLLECT):
+        here = storage()
+        if not (short := _purge_short_drives(here)):
+            return
+        work = _Round(here, short, context)
+        work.bury()
+        is_encoding = work.encode()
+        after = work.compact(after)
+        if work.trash():
+            _purge_short_drives(here)
+        elif is_encoding:
+            time.sleep(REWRITE_S)
+        elif after == _START:
+            return
+        done += 1
+        yield Step(done=done, cursor=str(after))
+
+
+@dataclass(frozen=True)
+class _Round:
+    here: Storage
+    short: list[int]
+    context: Context
+
+    def bury(self) -> None:
+        grace_s = config().jobs.grace_s
+        layouts.bury_abandoned(collect.PAGE, grace_s)
+        after: UUID | None = _START
+        while after is not None:
+            after, unreferenced = rewrite.unnamed(after, collect.PAGE)
+            for segment_id in unreferenced:
+                rewrite.bury(segment_id, grace_s)
+
+    def encode(self) -> bool:
+        """Does not wait for a free worker. Returns whether others are encoding too."""
+        until = clock.monotonic() + REWRITE_S
+        for row in () if _is_paused(ENCODE) else layouts.segments(_STAGED, self.short):
+            with suppress(NotYet, DriveFull):  # its own job tries again
+                list(encode.encode(str(row.id), None, self.context))
+            if clock.monotonic() > until:
+                break
+        return bool(statements.one(_IS_ENCODING))
+
+    def compact(self, after: UUID) -> UUID:
+        """Returns where the next round continues."""
+        until = clock.monotonic() + REWRITE_S
+        while not _is_paused(COMPACT):
+            last, sparse = rewrite.sparse(
+                after, compact.PAGE, share=COMPACT_BELOW, rested_s=RESTED_S
+            )
+            if last is None:
+                break
+            sparse.sort(key=lambda one: one.named / one.size)
+            for count in compact.merge(sparse, self.here, self.context):
+                if count and clock.monotonic() > until:
+                    return after
+            after = last
+            if clock.monotonic() > until:
+                return after
+        return _START
+
+    def trash(self) -> bool:
+        """Whether any files have moved to the trash."""
+        ids = [one for (one,) in statements.rows(_REPLACED, self.short, config().jobs.grace_s)]
+        if not ids:
+            return False
+        enqueue(JOURNAL)
+        time.sleep(READERS_S)
+        deadline = clock.monotonic() + JOURNAL_S
+        while statements.one(_AWAITS_JOURNAL, ids) and clock.monotonic() < deadline:
+            time.sleep(0.1)
+        statements.changed(_END_GRACE, ids)
+        list(collect.trash_due(self.here, self.context))
+        return bool(statements.one(_TRASHED, ids))
+
+
+def _purge_short_drives(here: Storage) -> list[int]:
+    """Empty their trash and record their space. Returns those that are still short."""
+    least_bytes, short = SHORT_SEGMENTS * config().coding.segment_size, []
+    for drive, store in here.stores.items():
+        with suppress(StoreError, OSError):  # the health loop reports a drive that fails
+            space = run(store.space())
+            if space.free_bytes < least_bytes and space.trash_bytes:
+                run(store.empty_trash(0.0))
+                space = run(store.space())
+            Drive.objects.filter(pk=drive).update(
+                free_bytes=space.free_bytes, trash_bytes=space.trash_bytes
+            )
+            if space.free_bytes < least_bytes:
+                short.append(drive)
+    return short
+
+
+def _is_paused(family: Family) -> bool:
+    return bool(statements.one(_IS_PAUSED, family.name))
