@@ -63,6 +63,7 @@ INSTALLED_APPS = [
 POSTGRES_INSTALLATION = "objstore_site.recovery.installation.LocalInstallation"
 CLUSTER_MEMBERS = "objstore_site.failover.overview.current"
 QUEUE_READ_EVENTS = "objstore_features.events.reads.queue"
+TABLE_LOCATIONS = "objstore_features.iceberg.protection.guard_of"
 NAMESPACE_DIRECTORY = "objstore_features.namespace.directory.claims"
 NAMESPACE_OBJECTS = "objstore_features.namespace.remote_objects"
 COMMAND_RUNNER = "objstore_features.namespace.commands.run"

@@ -40,5 +40,7 @@ QUEUE_READ_EVENTS = Interface("QUEUE_READ_EVENTS", "objects.read_events")
 NAMESPACE_OBJECTS = Interface("NAMESPACE_OBJECTS", "objects.services.other_cells", is_module=True)
 # `Directory`: claims and releases of bucket names.
 NAMESPACE_DIRECTORY = Interface("NAMESPACE_DIRECTORY", "buckets.directory", is_module=True)
+# Takes the store and a warehouse, and returns its `Guard`.
+TABLE_LOCATIONS = Interface("TABLE_LOCATIONS", "objects.services.table_guard")
 # Runs a command's verb in the cell that it concerns, and returns its output.
 COMMAND_RUNNER = Interface("COMMAND_RUNNER", "objstore_core.django_helpers.commands")

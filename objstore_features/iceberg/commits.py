@@ -10,13 +10,19 @@ from uuid import uuid4
 
 import orjson
 from msgspec.structs import replace
-from pydantic import ValidationError
 from pyiceberg import exceptions
 
 from objects.access.requester import Requester
 from objects.store import Store
 from objstore_core.base.errors import AlreadyExists, CommitFailed, InvalidArgument, InvalidRequest
-from objstore_features.iceberg import locations, names, table_metadata, view_metadata
+from objstore_features.iceberg import (
+    locations,
+    mending,
+    names,
+    staging,
+    table_metadata,
+    view_metadata,
+)
 from objstore_features.iceberg.files import Files, Json
 from objstore_features.iceberg.names import Name, dotted
 from objstore_features.iceberg.relations import READ_WRITE, Loaded
@@ -38,7 +44,7 @@ class Commit(NamedTuple):
 async def create(
     store: Store, who: Requester, bucket: str, kind: Kind, name: Name, request: Json, *, stage: bool
 ) -> Loaded:
-    """A staged table is stored only by a later commit with `assert-create`."""
+    """A staged table gets its location now, and its name from a commit with `assert-create`."""
 
     async def edit(warehouse: Warehouse) -> Loaded:
         warehouse.require_free(kind, name)
@@ -46,7 +52,9 @@ async def create(
         metadata = await _compute(_FORMATS[kind].create, request, location)
         entry = await locations.place(warehouse, Entry(kind, name), metadata)
         warehouse.require(entry, *READ_WRITE)
-        if not stage:
+        if stage:
+            warehouse.added.append(entry)
+        else:
             entry = await _write(warehouse, entry, metadata)
         return Loaded(warehouse, name, entry, metadata)
 
@@ -81,7 +89,7 @@ async def register(
         if placed.prefixes[0] not in entry.prefixes and entry.prefixes:
             placed = replace(placed, is_exclusive=False)  # the replaced table's files stay
         warehouse.require(placed, *READ_WRITE)
-        warehouse.added.append(placed)
+        _add(warehouse, replace(placed, is_sound=False))
         return Loaded(warehouse, name, placed, checked)
 
     return await change(store, who, bucket, edit)
@@ -110,27 +118,46 @@ async def _prepare(warehouse: Warehouse, kind: Kind, wanted: Commit) -> tuple[Lo
     """Also returns the metadata files to delete after the commit."""
     name, requirements, updates = wanted
     if kind == "table" and any(one.get("type") == "assert-create" for one in requirements):
-        try:
-            warehouse.require_free(kind, name)
-        except AlreadyExists as error:
-            raise CommitFailed(f"Requirement failed: {error.message}") from None
-        entry, base, location = Entry(kind, name), None, locations.default_for(warehouse, name)
-        warehouse.require(entry, *READ_WRITE)
-    else:
-        entry = _writable(warehouse, kind, name)
-        base = await warehouse.files(entry).read_metadata(entry.metadata)
-        location = names.uri(warehouse.bucket.name, entry.metadata)
-    metadata = await _compute(_FORMATS[kind].update, base, location, requirements, updates)
+        return await _create_staged(warehouse, wanted), []
+    entry = _writable(warehouse, kind, name)
+    files = warehouse.files(entry)
+    base = await files.read_metadata(entry.metadata)
+    location = names.uri(warehouse.bucket.name, entry.metadata)
+    arguments: list[object] = [base, location, requirements, updates]
+    metadata = await _compute(_FORMATS[kind].update, *arguments)
+    # The repair reads many files, so it waits for a commit that is valid.
+    if kind == "table" and not entry.is_sound and (sound := await mending.repaired(files, base)):
+        metadata = await _compute(table_metadata.update, *arguments, sound)
     if metadata == base:
         return Loaded(warehouse, name, entry, metadata), []
     written = await _write(warehouse, await locations.place(warehouse, entry, metadata), metadata)
-    if base is None:
-        return Loaded(warehouse, name, written, metadata), []
     warehouse.removed.append(entry)
     unused = _unused_metadata(warehouse.bucket.name, base, metadata)
     in_use = {one.metadata for one in warehouse.state.entries} if unused else set()
     unused = [key for key in unused if key not in in_use]
     return Loaded(warehouse, name, written, metadata), unused
+
+
+async def _create_staged(warehouse: Warehouse, wanted: Commit) -> Loaded:
+    """A table without a reservation claims its location now."""
+    name, requirements, updates = wanted
+    try:
+        warehouse.require_free("table", name)
+    except AlreadyExists as error:
+        raise CommitFailed(f"Requirement failed: {error.message}") from None
+    entry = Entry("table", name)
+    warehouse.require(entry, *READ_WRITE)
+    reserved = staging.find(warehouse, name, updates)
+    # A merge of two histories, or this transaction, can have put a table there meanwhile.
+    if reserved and not locations.is_shared(warehouse, reserved.prefixes[0]):
+        locations.require_reserved(warehouse, reserved)
+        entry, location = reserved, names.uri(warehouse.bucket.name, reserved.prefixes[0])
+        updates = [{"action": "assign-uuid", "uuid": reserved.owner}, *updates]
+    else:
+        location = locations.default_for(warehouse, name)
+    metadata = await _compute(table_metadata.update, None, location, requirements, updates)
+    written = await _write(warehouse, await locations.place(warehouse, entry, metadata), metadata)
+    return Loaded(warehouse, name, written, metadata)
 
 
 def _writable(warehouse: Warehouse, kind: Kind, name: Name, *more: str) -> Entry:
@@ -145,11 +172,19 @@ async def _write(warehouse: Warehouse, entry: Entry, metadata: Json) -> Entry:
     if path := metadata["properties"].get("write.metadata.path"):
         folder = names.prefix_of(warehouse.bucket.name, path)
     number = int(previous[1]) + 1 if previous else 0
-    entry = replace(entry, metadata=f"{folder}{number:05d}-{uuid4()}.metadata.json")
+    key = f"{folder}{number:05d}-{uuid4()}.metadata.json"
+    entry = replace(entry, metadata=key, is_sound=entry.kind == "table")
     await warehouse.files(entry).write_metadata(entry.metadata, metadata)
     warehouse.written.append(entry)
-    warehouse.added.append(entry)
+    _add(warehouse, entry)
     return entry
+
+
+def _add(warehouse: Warehouse, entry: Entry) -> None:
+    """Reservations of its locations end."""
+    warehouse.added.append(entry)
+    for prefix in entry.prefixes:
+        warehouse.removed += staging.overlapping(warehouse, prefix)
 
 
 def _unused_metadata(bucket: str, base: Json, metadata: Json) -> list[str]:
@@ -170,15 +205,12 @@ def _unused_metadata(bucket: str, base: Json, metadata: Json) -> list[str]:
 async def _compute(function: Callable[..., Json], *arguments: Any) -> Json:
     """Run a pure function of a client's documents on a thread."""
     try:
-        # PyIceberg changes what it validates, and an edit can run again.
+        # It gets copies, because an edit can run again.
         return await asyncio.to_thread(lambda: function(*orjson.loads(orjson.dumps(arguments))))
     except exceptions.CommitFailedException as error:
         raise CommitFailed(str(error)[:500]) from None
-    except ValidationError as error:
-        first = error.errors()[0]
-        problem = f"{'.'.join(map(str, first['loc']))}: {first['msg']}"
     except KeyError as error:
         problem = f"{error} is missing"
-    except Exception as error:  # PyIceberg raises many kinds for malformed input
+    except Exception as error:  # malformed input can raise many kinds
         problem = str(error)
     raise InvalidArgument(f"Invalid metadata: {problem[:500]}")

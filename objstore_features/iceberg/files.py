@@ -55,6 +55,15 @@ class Files:
             raise InvalidRequest(f"The file {key} is not Iceberg metadata.")
         return found
 
+    async def read_earlier_metadata(self, key: str) -> Json | None:
+        """None if it is gone, archived or out of reach. A failure that may pass is raised."""
+        try:
+            return await self.read_metadata(key)
+        except StoreError as error:
+            if error.public.status >= 500:
+                raise
+            return None
+
     async def write_metadata(self, key: str, metadata: Json) -> None:
         if len(content := orjson.dumps(metadata)) > MAX_METADATA_BYTES:
             raise InvalidRequest(_TOO_LARGE)

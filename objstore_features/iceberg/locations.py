@@ -2,13 +2,16 @@
 
 from __future__ import annotations
 
+import re
+from uuid import uuid4
+
 from msgspec.structs import replace
 
 from objects.access.evaluator import evaluate
 from objects.engine.paging import after_prefix
 from objstore_core.base.db.pools import LISTING
 from objstore_core.base.errors import AccessDenied, InvalidArgument
-from objstore_features.iceberg import names
+from objstore_features.iceberg import names, staging
 from objstore_features.iceberg.files import Json
 from objstore_features.iceberg.names import Name
 from objstore_features.iceberg.state import Entry
@@ -25,36 +28,61 @@ _FILE_LISTS = {
     "statistics": "statistics-path",
     "partition-statistics": "statistics-path",
 }
-_ANY_OBJECT = """
-SELECT 1 FROM version WHERE bucket_id = %s AND is_latest AND NOT is_marker
-   AND key > %s AND key < %s AND key LIKE %s LIMIT 1
+# The prefixes that have an object whose key does not match a pattern.
+_OCCUPIED = """
+SELECT prefix FROM unnest(%s::text[], %s::text[]) AS p (prefix, after), LATERAL (
+    SELECT FROM version WHERE bucket_id = %s AND is_latest AND NOT is_marker
+       AND key > prefix AND key < after AND key NOT LIKE %s LIMIT 1) found
 """
+# What Trino appends to the location of a namespace.
+_NAME_AND_UUID = r"[^/]+-[0-9a-f]{32}/"
 
 
 def default_for(warehouse: Warehouse, name: Name) -> str:
     """A new location, as a URI."""
-    return names.uri(warehouse.bucket.name, names.unique_below(_home(warehouse, name)))
+    home = _home(warehouse, name)
+    prefix = names.unique_below(home)
+    # A table that has since been renamed, or was only staged, may have chosen the whole folder.
+    if is_shared(warehouse, prefix) or staging.overlapping(warehouse, prefix):
+        prefix = f"{home[:-1]}-{uuid4().hex}/"
+    return names.uri(warehouse.bucket.name, prefix)
+
+
+def of_namespace(warehouse: Warehouse, name: Name) -> str:
+    """Its `location` property, or else its folder in that of its parent, as a URI."""
+    chosen = warehouse.state.namespaces.get(name, {}).get("location")
+    return chosen or names.uri(warehouse.bucket.name, _home(warehouse, name))
 
 
 async def place(warehouse: Warehouse, entry: Entry, metadata: Json) -> Entry:
     """The entry at the metadata's location, if the caller may put it there."""
     bucket = warehouse.bucket.name
     prefix = names.prefix_of(bucket, metadata["location"])
-    prefixes = tuple(dict.fromkeys((prefix, *entry.prefixes)))
-    if len("".join(prefixes).encode()) > names.MAX_LOCATION_BYTES:
-        raise InvalidArgument(
-            f"A table's present and former locations have at most {names.MAX_LOCATION_BYTES} bytes."
-        )
+    if len(prefix.encode()) > names.MAX_LOCATION_BYTES:
+        raise InvalidArgument(f"A location has at most {names.MAX_LOCATION_BYTES} bytes.")
+    named = property_paths(metadata)
+    for part, path in _FILE_LISTS.items():
+        for one in metadata.get(part, ()):
+            named += [one[path]] if path in one else one["manifests"]
+    used = [names.prefix_of(bucket, location) for location in named]
+    if entry.owner or not entry.prefixes:
+        entry = replace(entry, owner=metadata.get(f"{entry.kind}-uuid", "").lower())
     if prefix not in entry.prefixes:
         is_exclusive = await _claim(warehouse, entry, prefix)
         entry = replace(entry, is_exclusive=entry.is_exclusive and is_exclusive)
-    properties = metadata.get("properties", {})
-    named = [properties[name] for name in _PATH_PROPERTIES if name in properties]
-    named += [one[path] for part, path in _FILE_LISTS.items() for one in metadata.get(part, ())]
-    for location in named:
-        if not names.prefix_of(bucket, location).startswith(prefixes):
+    if entry.prefixes[:1] != (prefix,):
+        former = await _still_needed(warehouse, entry, metadata, used) if entry.prefixes else []
+        entry = replace(entry, prefixes=tuple(dict.fromkeys((prefix, *former))))
+    for location, key in zip(named, used, strict=True):
+        if not key.startswith(entry.prefixes):
             raise InvalidArgument(f"{location[:200]} is outside the location of the {entry.kind}.")
-    return replace(entry, prefixes=prefixes)
+    return entry
+
+
+def property_paths(metadata: Json) -> list[str]:
+    """The URIs to which properties send new files."""
+    properties = metadata.get("properties") or {}
+    return [properties[name] for name in _PATH_PROPERTIES if name in properties]
 
 
 def require_own(warehouse: Warehouse, prefix: str) -> None:
@@ -68,30 +96,58 @@ def require_own(warehouse: Warehouse, prefix: str) -> None:
             )
 
 
+def require_reserved(warehouse: Warehouse, reservation: Entry) -> None:
+    """Files that were there before a staged table are open only to those who could choose them."""
+    if not reservation.is_exclusive:
+        require_own(warehouse, reservation.prefixes[0])
+
+
 def is_shared(warehouse: Warehouse, prefix: str, entry: Entry | None = None) -> bool:
     """Whether the prefix overlaps a location of any table or view but `entry`."""
-    others = [one for one in (*warehouse.state.entries, *warehouse.added) if one is not entry]
+    own = entry and entry.identity
+    others = [one for one in warehouse.state.entries if one.identity != own] + warehouse.added
     return names.overlaps(prefix, (other for one in others for other in one.prefixes))
 
 
 async def _claim(warehouse: Warehouse, entry: Entry, prefix: str) -> bool:
     """Returns whether all that is there will be the table's."""
-    parent = names.parent_of_unique(prefix)
-    # A staged table has files already, but only a dropped one has metadata.
-    if parent != _home(warehouse, entry.name) or await _has(warehouse, prefix, "%.metadata.json"):
+    is_empty = not await _occupied(warehouse, [prefix])
+    is_reserved = any(one.name != entry.name for one in staging.overlapping(warehouse, prefix))
+    if is_reserved or not (is_empty and _is_generated(warehouse, entry.name, prefix)):
         require_own(warehouse, prefix)
     if is_shared(warehouse, prefix, entry):
         raise InvalidArgument(f"The location {prefix} overlaps that of another table or view.")
-    return parent is not None or not await _has(warehouse, prefix, "%")
+    staging.take_over(warehouse, entry.name, prefix)
+    return is_empty or prefix.startswith(entry.prefixes)
 
 
-async def _has(warehouse: Warehouse, prefix: str, pattern: str) -> bool:
-    values = (warehouse.bucket.id, prefix, after_prefix(prefix), pattern)
-    return await warehouse.store.lanes.fetch_one(LISTING, _ANY_OBJECT, values) is not None
+def _is_generated(warehouse: Warehouse, name: Name, prefix: str) -> bool:
+    """Whether the right to create the table is enough for this location, as long as it is empty."""
+    home = _home(warehouse, name)
+    beside_home = re.escape(home.removesuffix(names.folder(name[-1:]))) + _NAME_AND_UUID
+    return names.parent_of_unique(prefix) == home or bool(re.fullmatch(beside_home, prefix))
+
+
+async def _still_needed(
+    warehouse: Warehouse, entry: Entry, metadata: Json, used: list[str]
+) -> list[str]:
+    """The locations to keep after a move. Those with data come first, to share a credential."""
+    last, *older = entry.prefixes  # writers that have not seen the move still use the last one
+    with_data = await _occupied(warehouse, older, ignored="%.metadata.json")
+    logged = [one["metadata-file"].split("/", 3)[-1] for one in metadata.get("metadata-log", ())]
+    folders = {key[:-1].rpartition("/")[0] + "/" for key in (*used, *logged)}
+    folders.update(set(used).intersection(older))
+    in_use = [one for one in older if any(folder.startswith(one) for folder in folders)]
+    return [last, *(one for one in older if one in with_data), *in_use]
+
+
+async def _occupied(warehouse: Warehouse, prefixes: list[str], ignored: str = "") -> set[str]:
+    values = (prefixes, [after_prefix(one) for one in prefixes], warehouse.bucket.id, ignored)
+    return {row[0] for row in await warehouse.store.lanes.fetch(LISTING, _OCCUPIED, values)}
 
 
 def _home(warehouse: Warehouse, name: Name) -> str:
     for length in range(len(name) - 1, 0, -1):
-        if location := warehouse.namespace(name[:length]).get("location"):
+        if location := warehouse.state.namespaces.get(name[:length], {}).get("location"):
             return names.prefix_of(warehouse.bucket.name, location) + names.folder(name[length:])
     return names.folder(name)

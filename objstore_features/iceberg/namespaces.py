@@ -34,23 +34,26 @@ async def connect(store: Store, who: Requester, bucket: str) -> Warehouse:
 
 async def create(
     store: Store, who: Requester, bucket: str, name: Name, properties: dict[str, str]
-) -> None:
-    """Missing parents exist for as long as they have contents."""
+) -> dict[str, str]:
+    """Returns the properties. Missing parents exist for as long as they have contents."""
 
-    async def edit(warehouse: Warehouse) -> None:
+    async def edit(warehouse: Warehouse) -> dict[str, str]:
         warehouse.require(_entry(names.check(name)), "CreateNamespace")
         if name in warehouse.state.namespaces:
             raise AlreadyExists(f"Namespace already exists: {dotted(name)}")
         _put(warehouse, name, properties)
+        return _with_location(warehouse, name, properties)
 
-    await change(store, who, bucket, edit)
+    return await change(store, who, bucket, edit)
 
 
 async def load(store: Store, who: Requester, bucket: str, name: Name) -> dict[str, str]:
     """The properties, which are empty for a caller who may only use something inside."""
     warehouse = await Warehouse.open(store, who, bucket)
     await asyncio.to_thread(_require_visible, warehouse, name, "GetNamespace")
-    return warehouse.namespace(name) if warehouse.may("GetNamespace", _entry(name)) else {}
+    if not warehouse.may("GetNamespace", _entry(name)):
+        return {}
+    return _with_location(warehouse, name, warehouse.namespace(name))
 
 
 async def update(
@@ -130,12 +133,17 @@ def _require_visible(warehouse: Warehouse, name: Name, action: str) -> None:
         warehouse.namespace(name)
 
 
+def _with_location(warehouse: Warehouse, name: Name, properties: dict[str, str]) -> dict[str, str]:
+    location = properties.get("location") or locations.of_namespace(warehouse, name)
+    return properties | {"location": location}
+
+
 def _put(warehouse: Warehouse, name: Name, properties: dict[str, str]) -> None:
     if len(orjson.dumps(properties)) > MAX_PROPERTIES_BYTES:
         limit = MAX_PROPERTIES_BYTES >> 10
         raise InvalidArgument(f"The properties of a namespace have at most {limit} KiB.")
     location = properties.get("location")
-    if location and location != warehouse.state.namespaces.get(name, {}).get("location"):
+    if location and location != locations.of_namespace(warehouse, name):
         locations.require_own(warehouse, names.prefix_of(warehouse.bucket.name, location))
     warehouse.removed += _stored(warehouse, name)
     warehouse.added.append(Entry("namespace", name, properties))

@@ -2,6 +2,7 @@
 
 from __future__ import annotations
 
+from contextlib import suppress
 from typing import NamedTuple
 
 from msgspec.structs import replace
@@ -10,9 +11,10 @@ from objects.access.requester import Requester
 from objects.store import Store
 from objstore_core.base.errors import InternalError, InvalidRequest, StoreError
 from objstore_core.tenants.table_credentials import TableCredentials
-from objstore_features.iceberg import locations, names
+from objstore_features.iceberg import locations, names, purging, vending
 from objstore_features.iceberg.files import Json
 from objstore_features.iceberg.names import Name, dotted
+from objstore_features.iceberg.spec import history
 from objstore_features.iceberg.state import Entry, Kind
 from objstore_features.iceberg.warehouse import Warehouse, change
 
@@ -29,8 +31,7 @@ class Loaded(NamedTuple):
 
     def credentials(self) -> TableCredentials:
         """They are read-only for a reader, and for a conflict copy."""
-        may_write = self.name == self.entry.name and self.warehouse.may("PutTableData", self.entry)
-        return self.warehouse.credentials(self.entry, is_writable=may_write)
+        return vending.grants(self.warehouse, self.name, self.entry)[0].keys
 
 
 async def require(store: Store, who: Requester, bucket: str, kind: Kind, name: Name) -> None:
@@ -80,11 +81,12 @@ async def unregister(store: Store, who: Requester, bucket: str, name: Name) -> L
 
 
 async def purge(store: Store, who: Requester, bucket: str, name: Name) -> None:
-    """Drop a table, and then delete all that is in its locations."""
+    """Drop a table, and then delete the files in its locations."""
 
-    async def edit(warehouse: Warehouse) -> Entry:
+    async def edit(warehouse: Warehouse) -> Loaded:
         entry = warehouse.find("table", name, "DeleteTable", *READ_WRITE)
-        properties = (await _loaded(warehouse, name, entry)).metadata.get("properties") or {}
+        loaded = await _loaded(warehouse, name, entry)
+        properties = loaded.metadata.get("properties") or {}
         is_shared = any(locations.is_shared(warehouse, one, entry) for one in entry.prefixes)
         is_kept = str(properties.get("gc.enabled")).lower() == "false"
         if is_shared or is_kept or not entry.is_exclusive:
@@ -94,27 +96,22 @@ async def purge(store: Store, who: Requester, bucket: str, name: Name) -> None:
             )
         await warehouse.files(entry).keys(entry.prefixes[0])  # refuses now, if it cannot list
         warehouse.removed.append(entry)
-        return entry
+        return loaded
 
-    entry = await change(store, who, bucket, edit)
+    warehouse, _, entry, metadata = await change(store, who, bucket, edit)
     for prefix in entry.prefixes:
         try:
-            await _empty(store, who, bucket, entry, prefix)
+            await purging.empty(warehouse, entry, metadata, prefix)
         except StoreError as error:
             message = f"The table was dropped, but files remain in {prefix}: {error.message}"
             raise InternalError(message) from error
 
 
-async def _empty(store: Store, who: Requester, bucket: str, entry: Entry, prefix: str) -> None:
-    files, after = (await Warehouse.open(store, who, bucket)).files(entry), ""
-    while keys := await files.keys(prefix, after):
-        if locations.is_shared(await Warehouse.open(store, who, bucket), prefix):
-            raise InvalidRequest("Another table has taken the location.")
-        await files.delete(keys)
-        after = keys[-1]
-
-
 async def _loaded(warehouse: Warehouse, name: Name, entry: Entry) -> Loaded:
     metadata = await warehouse.files(entry).read_metadata(entry.metadata)
     names.prefix_of(warehouse.bucket.name, metadata["location"])  # a copy of another bucket
+    if entry.kind == "table" and not entry.is_sound:
+        # Java must be able to load the table before its commit can repair it.
+        with suppress(LookupError, TypeError):
+            history.order_times(metadata, history.TOLERANCE_MS)
     return Loaded(warehouse, name, entry, metadata)

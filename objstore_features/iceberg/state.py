@@ -7,6 +7,7 @@ from __future__ import annotations
 
 import gzip
 import zlib
+from collections import Counter
 from collections.abc import Sequence
 from functools import cached_property
 from typing import Literal
@@ -14,6 +15,7 @@ from typing import Literal
 import msgspec
 from msgspec.structs import replace
 
+from objstore_core.base.clock import timestamp
 from objstore_core.base.errors import InternalError, InvalidRequest
 from objstore_features.iceberg.names import Name
 
@@ -23,6 +25,11 @@ MAX_ENTRIES = 10_000
 MAX_BYTES = 8 << 20
 # A merge can exceed the limits, and must still be readable.
 MAX_READ_BYTES = 4 * MAX_BYTES
+MINOR_VERSION = 1
+# Past these, the oldest reservations of staged tables are forgotten.
+RESERVATION_MS = 7 * 86_400_000
+MAX_RESERVATIONS = 1000
+MAX_RESERVATIONS_OF_NAME = 20
 
 
 class Entry(msgspec.Struct, frozen=True, omit_defaults=True):
@@ -41,6 +48,14 @@ class Entry(msgspec.Struct, frozen=True, omit_defaults=True):
     writer: str = ""
     counter: int = 0
     time_ms: int = 0
+    # The UUID for which the locations were examined and claimed. Release 0.4.0 recorded none.
+    owner: str = ""
+    # Whether the table's history is known to be free of that release's damage.
+    is_sound: bool = False
+
+    @property
+    def is_staged(self) -> bool:
+        return bool(self.owner) and not self.metadata
 
     @property
     def identity(self) -> tuple[object, ...]:
@@ -53,6 +68,9 @@ class State(msgspec.Struct, dict=True):
     version: Literal[1] = 1
     clock: dict[str, int] = {}
     entries: list[Entry] = []
+    # Release 0.4.0 reads every minor version, and drops what they add when it writes.
+    minor_version: int | msgspec.UnsetType = msgspec.UNSET
+    staged: list[Entry] | msgspec.UnsetType = msgspec.UNSET
 
     @classmethod
     def loads(cls, stored: bytes) -> State:
@@ -77,24 +95,33 @@ class State(msgspec.Struct, dict=True):
         self, writer: str, now_ms: int, removed: Sequence[Entry], added: Sequence[Entry]
     ) -> State:
         counter, gone = self.clock.get(writer, 0) + 1, {one.identity for one in removed}
-        time_ms = max([now_ms, *(one.time_ms + 1 for one in self.entries)])
-        entries = [one for one in self.entries if one.identity not in gone]
+        time_ms = max([now_ms, *(one.time_ms + 1 for one in self._all)])
+        entries = [one for one in (*self.entries, *self.reservations()) if one.identity not in gone]
         entries += [replace(one, writer=writer, counter=counter, time_ms=time_ms) for one in added]
-        return State(clock=self.clock | {writer: counter}, entries=entries)
+        return _state(self.clock | {writer: counter}, entries)
 
     def merged(self, other: State) -> State:
         """An entry stays unless one side has seen it, and has replaced or removed it."""
         if not self.clock:
             return other
-        theirs = {one.identity for one in other.entries}
+        theirs = {one.identity for one in other._all}
         entries = [
             one
-            for one in self.entries
+            for one in self._all
             if one.identity in theirs or not other.includes(one.writer, one.counter)
         ]
-        entries += [one for one in other.entries if not self.includes(one.writer, one.counter)]
+        entries += [one for one in other._all if not self.includes(one.writer, one.counter)]
         clock = {name: max(self.clock.get(name, 0), count) for name, count in other.clock.items()}
-        return State(clock=self.clock | clock, entries=entries)
+        return _state(self.clock | clock, entries)
+
+    def reservations(self) -> list[Entry]:
+        """The staged tables that have not expired, the newest last."""
+        oldest_ms = timestamp() * 1000 - RESERVATION_MS
+        return [one for one in self.staged or () if one.time_ms > oldest_ms]
+
+    @property
+    def _all(self) -> list[Entry]:
+        return [*self.entries, *(self.staged or ())]
 
     @cached_property
     def namespaces(self) -> dict[Name, dict[str, str]]:
@@ -125,6 +152,20 @@ class State(msgspec.Struct, dict=True):
     @cached_property
     def _by_age(self) -> list[Entry]:
         return sorted(self.entries, key=lambda one: (one.time_ms, one.writer, one.name))
+
+
+def _state(clock: dict[str, int], entries: list[Entry]) -> State:
+    staged, counts = [], Counter[Name]()
+    for entry in sorted((one for one in entries if one.is_staged), key=lambda one: -one.time_ms):
+        counts[entry.name] += 1
+        if counts[entry.name] <= MAX_RESERVATIONS_OF_NAME:
+            staged.append(entry)
+    return State(
+        clock=clock,
+        entries=[one for one in entries if not one.is_staged],
+        minor_version=MINOR_VERSION,
+        staged=staged[:MAX_RESERVATIONS][::-1],
+    )
 
 
 def gunzip(data: bytes, limit: int) -> bytes:

@@ -189,9 +189,12 @@ async def change(
 async def _save(warehouse: Warehouse) -> None:
     stored, removed, added = warehouse.stored, warehouse.removed, warehouse.added
     state = stored.state.changed(stored.writer, int(clock.timestamp() * 1000), removed, added)
-    has_grown = len(added) > len(removed) or any(one.properties for one in added)
-    before, after = set(map(_path, removed)), set(map(_path, added))
+    gone = [one for one in removed if not one.is_staged]
+    has_grown = len(added) > len(gone) or any(one.properties for one in added)
+    before, after = set(map(_path, gone)), {_path(one) for one in added if not one.is_staged}
     detail = {"catalog": {"removed": sorted(before - after), "written": sorted(after)}}
+    if staged := [_path(one) for one in added if one.is_staged]:
+        detail["catalog"]["staged"] = staged
     await storage.save(
         warehouse.store, warehouse.found, stored, state, has_grown=has_grown, audit_detail=detail
     )

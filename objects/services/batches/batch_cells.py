@@ -10,7 +10,7 @@ from buckets.configuration.encryption import BucketEncryption
 from objects.access import authorization, copies
 from objects.access.requester import Requester
 from objects.engine import copying, writing
-from objects.services import other_cells
+from objects.services import other_cells, table_guard
 from objects.services.batches import overwrites
 from objects.services.batches.batch_plan import Item, validate
 from objects.services.large_objects.assembly import AssembledBody
@@ -69,6 +69,7 @@ async def _copy_from(
     draft.conditions = await overwrites.pin(
         store, bucket, key, draft.conditions, item.dest_unmodified_since
     )
+    await table_guard.require_unused(store, target.bucket, key)
     if dry_run:
         return "planned", None
     async with aclosing(AssembledBody(store, source)) as body:

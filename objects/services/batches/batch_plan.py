@@ -20,6 +20,7 @@ from objects.engine.writing import described
 from objects.metadata.commits import Row
 from objects.metadata.found import Found, Question
 from objects.metadata.outcomes import LOCKED
+from objects.services import table_guard
 from objects.services.batches import overwrites
 from objects.services.large_objects import placement
 from objects.services.large_objects.assembly import AssembledBody, LargeObject
@@ -130,6 +131,7 @@ async def plan(store: Store, who: Requester, item: Item, *, may_rename: bool = F
         draft.conditions = await overwrites.pin(
             store, bucket, key, draft.conditions, item.dest_unmodified_since, item.before_seq
         )
+    await table_guard.require_unused(store, target.bucket, key)
     delete = None
     if item.operation == "move":
         delete = (await _plan_delete(store, who, replace(item, if_version=version.id))).delete
@@ -225,6 +227,7 @@ async def _plan_delete(store: Store, who: Requester, item: Item) -> Plan:
         await _refuse_locked(store, item)
     if item.is_undo:
         history.require_restorable(found.bucket)
+    await table_guard.require_unused(store, found.bucket, item.key, item.version_id)
     body |= {"bucket_id": found.bucket.id, "key": item.key}
     conditions = Conditions(if_version=item.if_version).as_json()
     return Plan(found, delete=Row(kind, found, item.key, body, conditions=conditions))

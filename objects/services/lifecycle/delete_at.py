@@ -3,11 +3,15 @@
 from __future__ import annotations
 
 from dataclasses import replace
+from typing import Any
 
 import orjson
 from django.db import transaction
 
+from buckets.models import Bucket
+from buckets.values import BucketView
 from objects.maintenance.indexes import EXPIRING
+from objects.services import table_guard
 from objects.services.lifecycle.expiry import BATCH_KEYS, COMMIT, PLAN_PROBES
 from objstore_core.base import request_context
 from objstore_core.base.names import new_id
@@ -19,7 +23,10 @@ START = ("", "00000000-0000-0000-0000-000000000000")
 
 # With `now()`, unlike `clock_timestamp()`, the index scan ends at the first time in the future.
 _DUE = f"""
-    SELECT headers ->> 'x-delete-at', id, bucket_id, key FROM version
+    SELECT headers ->> 'x-delete-at', id, bucket_id, key, EXISTS (
+               SELECT FROM bucket_document d
+                WHERE d.bucket_id = version.bucket_id AND d.kind = 'iceberg' OFFSET 0)
+      FROM version
      WHERE {EXPIRING} AND (headers ->> 'x-delete-at', id) > (%s, %s::uuid)
        AND headers ->> 'x-delete-at' <= floor(extract(epoch FROM trusted_time(now())))::bigint::text
        AND NOT lock_hold AND retention_holds(lock_until) IS NOT TRUE
@@ -33,9 +40,12 @@ def expire_page(after: tuple[str, str]) -> tuple[int, tuple[str, str] | None]:
     Each delete is conditional on its version still being the newest of its key. It names no
     version, so it adds a marker in a versioned bucket. A busy key waits for the next pass.
     """
-    due = statements.rows(_DUE, *after)
-    if not due:
+    page = statements.rows(_DUE, *after)
+    if not page:
         return 0, None
+    position, due = (page[-1][0], str(page[-1][1])), _unguarded(page)
+    if not due:
+        return 0, position
     # Events and replication then treat the delete as an expiration.
     context = request_context.current.get() or request_context.RequestContext("")
     with request_context.acting_as(replace(context, operation="lifecycle")):
@@ -58,4 +68,11 @@ def expire_page(after: tuple[str, str]) -> tuple[int, tuple[str, str] | None]:
         statements.changed(PLAN_PROBES)
         count = statements.rows(COMMIT, orjson.dumps(batch).decode()).count(("done",))
     metrics.swift_expired.add(by=count)
-    return count, (due[-1][0], str(due[-1][1]))
+    return count, position
+
+
+def _unguarded(page: list[Any]) -> list[Any]:
+    """The rows without their last column, which marks a warehouse. A table's files are left out."""
+    warehouses = Bucket.objects.filter(id__in={row[2] for row in page if row[4]})
+    guards = {one.id: table_guard.for_job(BucketView.of(one)) for one in warehouses}
+    return [row[:4] for row in page if not (row[2] in guards and guards[row[2]].protects(row[3]))]

@@ -10,7 +10,7 @@ from django.db import transaction
 
 from buckets.values import BucketView
 from objects.services.lifecycle.actions import Action
-from objects.services.lifecycle.selection import Due, still_due
+from objects.services.lifecycle.selection import Due, still_due, unguarded
 from objects.services.lifecycle.transitions import move_bodies
 from objstore_core.base import request_context
 from objstore_core.base.errors import StaleRevision
@@ -43,7 +43,7 @@ def expire(bucket: BucketView, action: Action, candidates: Sequence[Due]) -> int
     `StaleRevision` if the bucket's configuration has changed.
     """
     size = 1 if action.kind == "abort_upload" else BATCH_KEYS
-    count = 0
+    count, candidates = 0, unguarded(bucket, action, candidates)
     for start in range(0, len(candidates), size):
         expired = _expire_batch(bucket, action, candidates[start : start + size])
         metrics.lifecycle_objects.add((action.kind,), by=len(expired))

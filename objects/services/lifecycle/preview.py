@@ -10,7 +10,7 @@ from buckets.values import BucketView
 from objects.access.listings import authorize_listing
 from objects.access.requester import Requester
 from objects.services.lifecycle.actions import plan
-from objects.services.lifecycle.selection import pages
+from objects.services.lifecycle.selection import pages, unguarded
 from objects.store import Store
 from objstore_core.base import clock
 from objstore_core.base.errors import InvalidArgument
@@ -79,7 +79,8 @@ def preview(
     for action in plan(lifecycle, retention, result.at, bucket.storage_classes):
         line = ActionPreview(action.rule.id, action.kind, action.target)
         result.actions.append(line)
-        for page, _ in pages(bucket.id, action, with_protected=eventually):
+        for selected, _ in pages(bucket.id, action, with_protected=eventually):
+            page = unguarded(bucket, action, selected)
             due = [one for one in page if eventually or not action.target or one.id not in seen]
             line.objects += len(due)
             line.bytes += sum(one.size for one in due)

@@ -17,8 +17,10 @@ import orjson
 from django.db import transaction
 
 from buckets.configuration.iceberg import CATALOG_PREFIX
+from buckets.values import BucketView
 from objects.engine.paging import bounds
 from objects.maintenance.indexes import BY_AGE, DAY, SINCE, STATE
+from objects.services import table_guard
 from objects.services.lifecycle.actions import Action
 from objstore_core.django_helpers import statements
 
@@ -56,8 +58,7 @@ _IS_DUE = f"""(
     -- These two settings refuse such rules, but a merge of two histories can combine them.
     AND (%(moves)s OR %(state)s <> 'n' OR NOT {_HAS_MFA_DELETE})
     AND (NOT {_IS_WAREHOUSE} OR CASE WHEN %(state)s = 'c'
-        THEN %(moves)s AND NOT starts_with(key, '{CATALOG_PREFIX}')
-            AND strpos(key, '/metadata/') = 0
+        THEN %(moves)s
         -- A standby must get the catalog's next version before it loses this one.
         ELSE NOT starts_with(key, '{CATALOG_PREFIX}')
             OR {SINCE} < trusted_time(now()) - interval '1 day' END)
@@ -181,6 +182,15 @@ def _scan(
             position = [*starts[place - 1][:2], key, rank]
             starts = [position, *starts[place:]]
         yield result, position
+
+
+def unguarded(bucket: BucketView, action: Action, candidates: Sequence[Due]) -> Sequence[Due]:
+    """Those that no Iceberg table needs where they are. Call it outside a transaction."""
+    if not (candidates and bucket.plan.is_warehouse and action.kind == "transition"):
+        return candidates
+    assert action.target is not None
+    guard, target = table_guard.for_job(bucket), bucket.storage_class(action.target)
+    return [one for one in candidates if guard.allows_transition(one.key, target)]
 
 
 def still_due(bucket_id: UUID, action: Action, candidates: Sequence[Due]) -> list[Due]:

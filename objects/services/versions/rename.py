@@ -21,6 +21,7 @@ from objects.engine.renaming import Renamed as Renamed
 from objects.metadata.commits import Row
 from objects.metadata.found import Found, Question
 from objects.metadata.outcomes import refusal
+from objects.services import table_guard
 from objects.services.access_logs import recording
 from objects.services.large_objects import locks
 from objects.services.large_objects.assembly import LargeObject
@@ -124,6 +125,8 @@ async def rename_prefix(
             check_key(key := prefix + source_key.removeprefix(source_prefix))
             async with auditing.renaming(store, who, bucket, source_key, key):
                 plans.append(await _plan(store, who, target, found, key, ALWAYS, destination))
+            for changed in (source_key, key):
+                await table_guard.require_unused(store, view, changed)
         for found in sources.values():
             await _retain_segments(store, who, view, found)
         outcome, place = await renaming.commit(

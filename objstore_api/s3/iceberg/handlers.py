@@ -6,14 +6,16 @@ import asyncio
 from collections.abc import Awaitable, Callable
 from functools import cache
 from importlib import import_module
+from os.path import commonpath
 from typing import Any, NamedTuple
 from urllib.parse import quote, unquote
 
 from buckets.configuration.iceberg import require_library
+from buckets.values import BucketView
 from objstore_api.s3.iceberg.request import Request, field, identifier, namespace_of
 from objstore_core.base.config import config
 from objstore_core.base.errors import InvalidArgument, NoSuchNamespace
-from objstore_features.iceberg import names, namespaces, relations
+from objstore_features.iceberg import names, namespaces, relations, vending
 from objstore_features.iceberg.files import Json
 from objstore_features.iceberg.names import Name
 from objstore_features.iceberg.relations import Loaded
@@ -55,7 +57,7 @@ async def list_namespaces(request: Request) -> Json:
 async def create_namespace(request: Request) -> Json:
     name = tuple(field(request.body, "namespace", list[str]))
     properties = field(request.body, "properties", dict[str, str], {})
-    await namespaces.create(*request.scope, name, properties)
+    properties = await namespaces.create(*request.scope, name, properties)
     return {"namespace": name, "properties": properties}
 
 
@@ -116,7 +118,13 @@ async def load(request: Request) -> Json:
 
 
 async def load_credentials(request: Request) -> Json:
-    return {"storage-credentials": (await load(request))["storage-credentials"]}
+    """Java accepts exactly one credential."""
+    prefix = request.call.query.get("location")
+    warehouse, grant = await vending.renew(*request.scope, request.name, prefix)
+    settings = _settings(request, warehouse.bucket, request.name, grant)
+    shared = commonpath(grant.prefixes)
+    credential = {"prefix": f"s3://{warehouse.bucket.name}/{shared}", "config": settings}
+    return {"storage-credentials": [credential]}
 
 
 async def commit(request: Request) -> Json:
@@ -174,23 +182,30 @@ def _pointer(loaded: Loaded) -> Json:
 def _result(request: Request, loaded: Loaded) -> Json:
     if request.kind == "view":
         return _pointer(loaded) | {"config": {}}
-    bucket, keys = loaded.warehouse.bucket, loaded.credentials()
-    settings = _storage(request, bucket.region) | {
-        "s3.access-key-id": keys.access_key,
-        "s3.secret-access-key": keys.secret,
-        "s3.session-token": keys.token,
-        "s3.session-token-expires-at-ms": str(keys.expires * 1000),
-    }
-    scheme = loaded.metadata["location"].partition(":")[0]
+    bucket, scheme = loaded.warehouse.bucket, loaded.metadata["location"].partition(":")[0]
     credentials = [
-        {"prefix": f"{scheme}://{bucket.name}/{prefix[:-1]}", "config": settings}
-        for prefix in loaded.entry.prefixes
+        {
+            "prefix": f"{scheme}://{bucket.name}/{prefix[:-1]}",
+            "config": _settings(request, bucket, loaded.name, grant),
+        }
+        for grant in vending.grants(loaded.warehouse, loaded.name, loaded.entry)
+        for prefix in grant.prefixes
     ]
-    parent, table = quote("\x1f".join(loaded.name[:-1])), quote(loaded.name[-1])
-    refresh = f"v1/{bucket.name}/namespaces/{parent}/tables/{table}/credentials"
-    return _pointer(loaded) | {
-        "config": settings | {"client.refresh-credentials-endpoint": refresh},
-        "storage-credentials": credentials,
+    settings = credentials[0]["config"]
+    return _pointer(loaded) | {"config": settings, "storage-credentials": credentials}
+
+
+def _settings(request: Request, bucket: BucketView, name: Name, grant: vending.Grant) -> Json:
+    """The endpoint names a location, which finds the table even after a rename."""
+    parent, table = quote("\x1f".join(name[:-1])), quote(name[-1])
+    path = f"v1/{bucket.name}/namespaces/{parent}/tables/{table}/credentials"
+    location = quote(grant.prefixes[0], safe="")
+    return _storage(request, bucket.region) | {
+        "s3.access-key-id": grant.keys.access_key,
+        "s3.secret-access-key": grant.keys.secret,
+        "s3.session-token": grant.keys.token,
+        "s3.session-token-expires-at-ms": str(grant.keys.expires * 1000),
+        "client.refresh-credentials-endpoint": f"{path}?location={location}",
     }
 
 

@@ -27,6 +27,7 @@ from objstore_features.replication.access.principal import Principal
 from objstore_features.replication.errors import Down, Refused, SendAlone, Unavailable, reason_of
 from objstore_features.replication.models import Link, Transfer
 from objstore_features.replication.sending import large_objects, ordering
+from objstore_features.replication.sending.catalog_order import CatalogOrder
 from objstore_features.replication.targets.base import Target
 from objstore_features.replication.targets.local import LocalTarget
 from objstore_features.replication.targets.objstore import ObjstoreTarget
@@ -97,6 +98,7 @@ class Sender:
         self._results: deque[_Result] = deque()
         self._outage: Unavailable | None = None
         self._doubts_left = 0
+        self._catalog_order = CatalogOrder(link)
         # After an outage, untried transfers go first, in case those that failed were its cause.
         self._prefers_new = bool(link.last_error)
 
@@ -114,7 +116,8 @@ class Sender:
                 has_found = self._start()
                 if not pump.busy and self._outage is not None and pump.is_paused:
                     raise self._outage
-                if not (pump.busy or has_found or pump.is_turn_over):
+                is_idle = not (pump.busy or has_found or pump.is_turn_over)
+                if is_idle and not self._catalog_order.release():
                     return
                 pump.wait()
                 yield self._record(), not pump.busy
@@ -140,6 +143,7 @@ class Sender:
         return has_found
 
     def _start_keys(self, lane: str, keys: list[str]) -> None:
+        self._catalog_order.prepare(keys)
         runs = {run[0].transfer.key: run for run in self._load(lane, keys)}
 
         def batched(key: str) -> Work | None:
@@ -155,11 +159,14 @@ class Sender:
     def _load(self, lane: str, keys: list[str]) -> list[list[Change]]:
         link = self._link
         backlog.lock_keys((), link.bucket_id, keys)
-        runs = ordering.runs(link, lane, keys, is_plain=not self._target.keeps_identity)
+        store, bucket = blocking.store(), BucketView.of(link.bucket)
+        find = partial(ordering.runs, link, lane, keys, is_plain=not self._target.keeps_identity)
+        runs = find()
+        while self._catalog_order.hold(bucket, [one for run in runs for one in run]):
+            runs = find()
         ids = [one.version_id for run in runs for one in run if one.action != "delete"]
         statements.rows(_ASSIGN_ORDINALS, ids)
         versions = Version.objects.in_bulk(ids)
-        store, bucket = blocking.store(), BucketView.of(link.bucket)
         # Under the bucket's lock, so that no transfer runs as the principal of earlier rules.
         self._principal.refresh(delegation_of(bucket))
         return [
@@ -222,6 +229,7 @@ class Sender:
         reason = next(filter(None, reversed(reasons)), "")
         Link.objects.filter(id=link.id).exclude(last_error=reason).update(last_error=reason)
         metrics.replicated_bytes.add(by=sum(one.size for one in done))
+        self._catalog_order.has_progress |= bool(done)
         return len(done)
 
 

@@ -49,7 +49,8 @@ def test_a_table_with_archived_data_takes_commits(api, endpoint, tmp_path):
     catalog.create_namespace("sales")
     catalog.create_table("sales.t", SCHEMA).append(rows(*range(100_000)))
 
-    tiered.move_all(tiered.cold)
+    [data] = tiered.versions.filter(key__endswith=".parquet")
+    tiered.archive(data.key)
     catalog.load_table("sales.t").append(rows(1))
 
     [archived] = tiered.versions.filter(storage_class=tiered.cold)

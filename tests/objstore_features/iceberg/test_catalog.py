@@ -53,7 +53,7 @@ def test_a_table_is_staged_changed_renamed_and_registered_again(catalog, version
     assert catalog.list_tables("sales") == [("sales", "again")]
 
 
-def test_namespaces_nest_and_are_listed_in_pages(catalog, rest):
+def test_namespaces_nest_and_are_listed_in_pages(catalog, rest, bucket):
     for name in "abc":
         catalog.create_namespace(("sales", "north west", name), {"owner": name})
     parent = {"parent": "sales\x1fnorth west", "pageSize": 2}
@@ -66,7 +66,10 @@ def test_namespaces_nest_and_are_listed_in_pages(catalog, rest):
     assert len(catalog.list_namespaces("sales.north west")) == 3
     summary = catalog.update_namespace_properties("sales.north west.a", {"owner", "x"}, {"y": "z"})
     assert (summary.removed, summary.missing) == (["owner"], ["x"])
-    assert catalog.load_namespace_properties("sales.north west.a") == {"y": "z"}
+    assert catalog.load_namespace_properties("sales.north west.a") == {
+        "y": "z",
+        "location": f"s3://{bucket}/sales/north=20west/a",
+    }
     with pytest.raises(exceptions.NamespaceNotEmptyError):
         catalog.drop_namespace("sales")
 
@@ -78,10 +81,10 @@ def test_a_transaction_changes_all_of_its_tables_or_none(catalog, orders, rest, 
     changes = [setting("items"), setting("orders", outdated)]
     refused = rest("POST", "transactions/commit", {"table-changes": changes}, 409)
     assert refused["error"]["type"] == "CommitFailedException"
-    assert (items.refresh().properties, keys_in(s3, bucket)) == ({}, before)
+    assert (items.refresh().properties.get("a"), keys_in(s3, bucket)) == (None, before)
 
     rest("POST", "transactions/commit", {"table-changes": [changes[0], setting("orders")]}, 204)
-    assert items.refresh().properties == orders.refresh().properties == {"a": "b"}
+    assert items.refresh().properties["a"] == orders.refresh().properties["a"] == "b"
 
 
 def test_a_new_schema_gets_a_free_id_unless_the_client_relies_on_its_own(orders, rest):
@@ -128,7 +131,7 @@ def test_bad_input_is_refused_and_changes_nothing(orders, rest, s3, bucket):
         *({"name": one} for one in ("", "a/b", "..", "x" * 300, None)),
         *({"schema": one} for one in (None, {"fields": [{}]}, json.loads("[" * 99 + "]" * 99))),
         {"properties": {"write.data.path": f"{root}/elsewhere"}},
-        {"properties": {"format-version": "3"}},
+        {"properties": {"format-version": "4"}},
     ):
         rest("POST", TABLES, {"name": "t", "schema": COLUMNS} | wrong, 400)
     for update in (

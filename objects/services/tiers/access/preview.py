@@ -12,7 +12,7 @@ from buckets.models import Bucket
 from buckets.values import BucketView
 from objects.access.listings import authorize_listing
 from objects.access.requester import Requester
-from objects.services import buckets
+from objects.services import buckets, table_guard
 from objects.services.tiers.access import scan
 from objects.store import Store
 from objstore_core.base import clock
@@ -51,8 +51,9 @@ def _moves(views: Iterable[BucketView], in_days: int) -> dict[str, Any]:
         if clock.monotonic() > until:
             is_complete = False
             break
+        guard = table_guard.for_job(bucket) if entries else None
         for entry in entries:
-            if level := scan.destination(bucket, entry, in_days=in_days):
+            if level := scan.destination(bucket, entry, in_days=in_days, guard=guard):
                 objects, size = totals.get((entry.level, level), (0, 0))
                 totals[entry.level, level] = objects + 1, size + entry.size
     lines = [

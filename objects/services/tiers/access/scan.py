@@ -11,10 +11,17 @@ from uuid import UUID
 import orjson
 from django.db import transaction
 
-from buckets.access_levels import FREQUENT, INTELLIGENT_TIERING, MIN_SIZE_BYTES, is_colder
+from buckets.access_levels import (
+    FREQUENT,
+    INTELLIGENT_TIERING,
+    MIN_SIZE_BYTES,
+    due_level,
+    is_colder,
+)
 from buckets.values import BucketView
 from objects.maintenance.indexes import BY_AGE, DAY, STATE
 from objects.models import ObjectAccess
+from objects.services import table_guard
 from objects.services.tiers import moves
 from objects.services.tiers.access import queueing
 from objects.store import Store
@@ -86,13 +93,17 @@ def pages(bucket_id: UUID, after: Position | None = None) -> Iterator[tuple[list
             position = ["n", *_START]
 
 
-def destination(bucket: BucketView, entry: Entry, *, in_days: int = 0) -> str | None:
+def destination(
+    bucket: BucketView, entry: Entry, *, in_days: int = 0, guard: table_guard.Guard | None = None
+) -> str | None:
     """The level to queue the version for, if any. It is the present one if that was remapped."""
     is_queued = entry.tiering.target is not None and not moves.is_misdirected(bucket, entry.tiering)
     if not entry.is_tracked or is_queued:
         return None
     idle = read_days.idle_days(entry.last_read) + in_days
     due = last_read.level_due(bucket, entry.key, entry.tags, idle)
+    if guard is not None and guard.protects(entry.key):
+        due = due_level(bucket.access_levels, {}, idle)  # without the archive levels
     if is_colder(due, entry.level):
         return due
     # The frequent level is only filled by writes and reads, since it may be small.
@@ -132,10 +143,12 @@ async def queue_moves(store: Store, bucket: BucketView, entries: Sequence[Entry]
             return False
         return await queueing.queue(store, found, level)
 
+    guard = await table_guard.load_for_job(store, bucket)
     due = [
         (one, level)
         for one in entries
-        if (level := destination(bucket, one)) or moves.is_misdirected(bucket, one.tiering)
+        if (level := destination(bucket, one, guard=guard))
+        or moves.is_misdirected(bucket, one.tiering)
     ]
     queued = 0
     for start in range(0, len(due), _AT_ONCE):
