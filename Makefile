@@ -145,8 +145,8 @@ image-test: venv ## As root: build the image with Podman, and test it in contain
 	$(PYTHON) -m tests.image.build
 	$(PYTHON) -m pytest --timeout 900 $(ARGS) tests/image/check_image.py
 
-clients: $(VENV)/.installed-clients ## Test real clients, including rclone, restic and aws-sdk-js; CLIENTS=full: 5,000 files, 2 GiB
-	-@$(PYTHON) -m tests.clients.installed analytics aws-sdk-js rclone restic
+clients: $(VENV)/.installed-clients ## Test real clients, including rclone, restic, Trino and aws-sdk-js; CLIENTS=full: 5,000 files, 2 GiB
+	-@$(PYTHON) -m tests.clients.installed analytics aws-sdk-js rclone restic trino
 	CLIENTS=$(CLIENTS) $(PYTHON) -m pytest --timeout 900 -rs -m "not chaos" $(ARGS) tests/clients
 
 conformance: venv ## Run ceph/s3-tests against a temporary store: SUITE=<clone> [ARGS="-k copy"] [FORWARDED=1] [KIT=<another runner>]

@@ -27,6 +27,8 @@ HOME = REPOSITORY / ".venv" / "clients"
 
 S3FS_PYTHON = HOME / "s3fs" / "bin" / "python"
 NODE_MODULES = HOME / "npm" / "node_modules"
+TRINO = HOME / "trino"
+TRINO_PACKAGES = ["trino-server ==434"]
 
 _INSTALL_WITHIN_S = 600
 
@@ -75,6 +77,12 @@ def install_program(name: str) -> None:
         raise OSError(why)
 
 
+def install_trino() -> None:
+    """conda-forge's Trino, which comes with a JDK and Iceberg's Java library."""
+    if why := programs.fetch(TRINO, TRINO_PACKAGES):
+        raise OSError(why)
+
+
 def main(names: Sequence[str]) -> int:
     """Get these; the exit code says whether one is missing."""
     missing = [name for name in names if not _is_there(name)]
@@ -87,6 +95,8 @@ def _is_there(name: str) -> bool:
             install_environment(name)
         elif name == "aws-sdk-js":
             install_sdk()
+        elif name == "trino":
+            install_trino()
         else:
             install_program(name)
     except (OSError, subprocess.SubprocessError) as failure:
