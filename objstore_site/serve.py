@@ -90,6 +90,11 @@ def node(arguments: argparse.Namespace) -> None:
 
 def worker(arguments: argparse.Namespace) -> None:
     """Background jobs: both pools of Celery workers, one of them, or the given queues."""
+    if getattr(arguments, "direct", False):
+        os.nice(BACKGROUND_NICE)
+        _module("processes.django_apps")
+        importlib.import_module("workers.runtime.direct").serve(worker_pools.limits(config().jobs))
+        return
     if arguments.queues:
         options = worker_pools.prefork_options(arguments.concurrency or config().jobs.workers)
         options += ["--queues", arguments.queues, "--hostname", f"{arguments.queues}@%h"]
@@ -114,7 +119,8 @@ def dispatcher(arguments: argparse.Namespace) -> None:
     with_beat = getattr(arguments, "with_beat", False)
     if with_beat:
         announce(config(), "beat")
-    _become("objstore_site.manage", "dispatch", *(["--with-beat"] if with_beat else []))
+    flags = {"--with-beat": with_beat, "--direct": getattr(arguments, "direct", False)}
+    _become("objstore_site.manage", "dispatch", *(flag for flag, is_on in flags.items() if is_on))
 
 
 def metrics(arguments: argparse.Namespace) -> None:
@@ -177,6 +183,8 @@ def build_parser() -> argparse.ArgumentParser:
             one.add_argument(
                 "--with-metrics", action="store_true", help="also serve this home's metrics port"
             )
+        if name in ("dispatcher", "worker"):  # for the runner of a store with one drive
+            one.add_argument("--direct", action="store_true", help=argparse.SUPPRESS)
         if name == "dispatcher":
             one.add_argument("--with-beat", action="store_true", help="also queue periodic jobs")
         if name == "node":

@@ -12,7 +12,6 @@ from weakref import WeakSet
 
 from objstore_core.base.config import Tls
 from objstore_core.base.errors import ConfigurationError
-from objstore_core.base.observability import metrics
 
 log = logging.getLogger("core.tls")
 
@@ -52,6 +51,8 @@ def measure_expiry() -> None:
     for reloader in _reloaders:
         reloader.refresh()
     if dates := [one.expires_at for one in _reloaders if one.expires_at]:
+        from objstore_core.base.observability import metrics  # noqa: PLC0415
+
         metrics.certificate_expiry.set(min(dates).timestamp())
 
 

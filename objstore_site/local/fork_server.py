@@ -1,7 +1,8 @@
 """Processes forked from one that has loaded what all of them need.
 
 Loading Django, Celery and the jobs takes a process a second of a core and 60 MB of its own. Here
-that happens once. What S3 needs is loaded while the servers start, and the rest afterwards.
+that happens once. Django is loaded while the servers start, what S3 needs while the database is
+prepared, and the rest afterwards.
 
 Here: both ends, `ForkServer` for the runner and `main` for the process itself. Not here: which
 processes are started so (`plan`). The gateway and the nodes must outlive the fork server, so the
@@ -38,9 +39,13 @@ from objstore_site.local.interpreter import Interpreter, Process
 
 # Loaded before anything is forked. None of them starts a thread or opens a connection.
 LOADED_FIRST = (
-    "objstore_site.celery",
+    "objstore_site.processes.django_apps",
     "objstore_site.hosts.membership",
     "objstore_site.processes.usable",
+    "objstore_core.django_helpers.commands",
+    "storage_nodes.cluster.inventory",
+)
+_SERVERS = (
     "workers.runtime.dispatcher",
     "storage_nodes.node.daemon",
     "objstore_site.processes.gateway",
@@ -48,8 +53,10 @@ LOADED_FIRST = (
     "objstore_site.s3_asgi",
     "awscrt.checksums",
 )
+_CELERY = (*_SERVERS, "objstore_site.celery", "workers.runtime.tasks")
 LOADED = (
     *LOADED_FIRST,
+    *_CELERY,
     "celery.bin.celery",
     "celery.concurrency.prefork",
     "celery.concurrency.thread",
@@ -61,7 +68,8 @@ LOADED = (
 )
 _MOST_BYTES = 64 << 10
 _MAX_DESCRIPTORS = 64
-_LOAD_REST = b"load"
+_LOAD_REST, _LOAD_SERVERS, _LOAD_CELERY = b"load", b"load servers", b"load celery"
+_STAGES = {_LOAD_SERVERS: _SERVERS, _LOAD_CELERY: _CELERY, _LOAD_REST: LOADED}
 
 
 @dataclass
@@ -127,6 +135,11 @@ class ForkServer:
                 with suppress(OSError):
                     self._orders.send(_LOAD_REST)
         return self._orders
+
+    def load_servers(self, *, with_celery: bool) -> None:
+        """Let it load what the gateway, the nodes and the dispatcher share. This does not wait."""
+        with suppress(OSError):  # the next `start` reports that it has died
+            self.begin().send(_LOAD_CELERY if with_celery else _LOAD_SERVERS)
 
     def load_rest(self, *, wait: bool) -> None:
         """Let it load what the workers share. It forks nothing meanwhile."""
@@ -264,8 +277,8 @@ def _fork_as_ordered(orders: socket.socket) -> list[str]:
         order, lines, _, _ = socket.recv_fds(orders, _MOST_BYTES, _MAX_DESCRIPTORS)
         if not order:
             return []
-        if order == _LOAD_REST:
-            _load(LOADED, with_handlers=True)
+        if order in _STAGES:
+            _load(_STAGES[order], with_handlers=order == _LOAD_REST)
             for waiting in lines:
                 os.close(waiting)
             continue

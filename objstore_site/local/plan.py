@@ -12,6 +12,7 @@ from pathlib import Path
 
 from objstore_core.base import activation
 from objstore_core.base.config import Config, environment
+from objstore_site.hosts import membership
 from objstore_site.local.child import Child
 from objstore_site.local.fork_server import ForkServer, Independent
 from objstore_site.local.home import Home
@@ -20,8 +21,9 @@ from objstore_site.local.marks import MARK
 from objstore_site.local.on_demand import OnDemand, WithSockets
 from objstore_site.local.stages import Stage
 from objstore_site.processes import listeners
-from objstore_site.processes.safety import JOURNAL_WORKERS
+from objstore_site.processes.connections import JOURNAL_WORKERS
 from objstore_site.running import Servers
+from storage_nodes.node import one_drive
 
 # The directory that holds our packages: the checkout, or site-packages.
 REPOSITORY = Path(__file__).resolve().parent.parent.parent
@@ -50,6 +52,9 @@ class Plan:
         self._home = home
         self._nodes = config.cluster.nodes
         self._has_swift = config.swift.port is not None
+        is_alone = not (config.database.url or config.redis.url or membership.read(home.path))
+        # Whether one worker runs all jobs, without Celery.
+        self.is_direct = is_alone and bool(config.cluster.idle_s) and one_drive.is_marked(home.path)
         self._fresh = Interpreter(
             environment=_inherited(config, home, servers), directory=REPOSITORY
         )
@@ -90,16 +95,19 @@ class Plan:
         if self._config.sftp.port is not None:
             children.append(self._server("sftp", self._independent()))
         waking = WithSockets(self.fork_server, [end for end, _ in self._wake_ups.values()])
-        return [*children, self._serving("dispatcher", DOORS, waking, "dispatcher", "--with-beat")]
+        role = ["dispatcher", "--with-beat", *(["--direct"] if self.is_direct else [])]
+        return [*children, self._serving("dispatcher", DOORS, waking, *role)]
 
     def background(self) -> list[Child]:
         """Everything that may come a second later."""
+        servers = [self._server(role, self.fork_server) for role in ("console", "metrics")]
+        if self.is_direct:
+            return [self._worker("worker", "storage", ["worker", "--direct"]), *servers]
         return [
             self._worker("worker-journal", "journal", JOURNAL),
             self._worker("worker", "storage", STORAGE),
             self._worker("worker-external", "external", EXTERNAL),
-            self._server("console", self.fork_server),
-            self._server("metrics", self.fork_server),
+            *servers,
         ]
 
     def cell_port(self) -> Child:
@@ -110,6 +118,8 @@ class Plan:
     def _wake_ups(self) -> dict[str, tuple[socket.socket, socket.socket]]:
         """For each worker pool, the dispatcher's and the runner's end of a socket pair."""
         pools = activation.WORKER_POOLS if self._config.cluster.idle_s else ()
+        if self.is_direct:
+            return dict.fromkeys(pools, socket.socketpair(socket.AF_UNIX, socket.SOCK_DGRAM))
         return {pool: socket.socketpair(socket.AF_UNIX, socket.SOCK_DGRAM) for pool in pools}
 
     def _worker(self, name: str, pool: str, role: Sequence[str]) -> Child:

@@ -23,8 +23,6 @@ from time import monotonic
 from urllib.parse import quote
 
 import psutil
-import psycopg
-from psycopg import sql
 
 from objstore_core.base.io.files import replace_durably
 from objstore_core.base.settings.sections import drive_reserve
@@ -45,6 +43,12 @@ from objstore_site.local.waiting import NotInTime, wait_until
 
 USER = "objstore"
 REPORT_EVERY_S = 10.0
+# While a starting server does not claim to be ready.
+_ASK_EVERY_S = 0.25
+_CREATE_DATABASE = r"""
+SELECT 'CREATE DATABASE objstore TEMPLATE template0'
+ WHERE NOT EXISTS (SELECT FROM pg_database WHERE datname = 'objstore') \gexec
+"""
 _CLUSTER_HBA = f"""\
 local all all trust
 local replication all trust
@@ -134,6 +138,7 @@ class EmbeddedPostgres:
         self._is_private = is_private
         self.settings = {**TUNING, **(settings or {})}
         self._log_offset = 0
+        self._ask_at = 0.0
         self._last_failure = ""
         # Told now and then how far a long recovery has got.
         self.on_progress: Callable[[str], None] = _to_stderr
@@ -163,13 +168,20 @@ class EmbeddedPostgres:
 
         self._wait_while_progressing(answers, timeout_s)
         if self.shared is not None:
+            import psycopg.sql  # noqa: PLC0415
+
             with psycopg.connect(self.url("postgres"), autocommit=True) as connection:
                 hashed = connection.pgconn.encrypt_password(
                     self.shared.password.encode(), USER.encode(), b"scram-sha-256"
                 )
                 connection.execute(
-                    sql.SQL("ALTER ROLE CURRENT_USER PASSWORD {}").format(hashed.decode())
+                    psycopg.sql.SQL("ALTER ROLE CURRENT_USER PASSWORD {}").format(hashed.decode())
                 )
+
+    def provide_database(self) -> None:
+        """Create the store's database on the running server, unless it exists."""
+        if failure := self._run_sql(_CREATE_DATABASE):
+            raise RuntimeError(f"The database cannot be created: {failure}")
 
     def postmaster(self) -> psutil.Process | None:
         """The living postmaster of this data directory, whoever started it."""
@@ -308,16 +320,32 @@ class EmbeddedPostgres:
     def _answers(self) -> bool:
         ours = self.process if isinstance(self.process, subprocess.Popen) else None
         should_answer = ours and postgres_failure.claims_to_be_ready(self.data, ours.pid)
-        try:
-            with psycopg.connect(self.url("postgres"), connect_timeout=5):
-                return True
-        except psycopg.OperationalError as error:
-            message = " ".join(str(error).split())
-            if should_answer and not postgres_failure.is_temporary(message):
-                raise RuntimeError(f"PostgreSQL refuses connections: {message}") from None
-            if "FATAL" in message or not self._last_failure:
-                self._last_failure = message
+        if not should_answer and monotonic() < self._ask_at:
             return False
+        self._ask_at = monotonic() + _ASK_EVERY_S
+        if not (message := self._run_sql("")):
+            return True
+        if should_answer and not postgres_failure.is_temporary(message):
+            raise RuntimeError(f"PostgreSQL refuses connections: {message}")
+        if "FATAL" in message or not self._last_failure:
+            self._last_failure = message
+        return False
+
+    def _run_sql(self, script: str) -> str:
+        """Returns the error, if any. A driver would take 12 MiB of the runner for good."""
+        psql = programs.postgresql(self._major()) / "psql"
+        done = subprocess.run(
+            [psql, "--no-psqlrc", "--no-password", "--set=ON_ERROR_STOP=1", self.url("postgres")],
+            check=False,
+            input=script,
+            capture_output=True,
+            errors="replace",
+            env=_environment() | {"PGCONNECT_TIMEOUT": "5"},
+            cwd="/",
+        )
+        if done.returncode == 0:
+            return ""
+        return " ".join(done.stderr.split()) or f"psql ended with exit code {done.returncode}"
 
     def _refuse_a_failed_start(self) -> None:
         """A start of ours that ended is an error, unless a predecessor was in its way."""
@@ -349,6 +377,8 @@ def is_alive(server: psutil.Process | subprocess.Popen[bytes] | None) -> bool:
 
 def create_database(url: str, name: str, *, template: str = "template0") -> None:
     """Make a database on the server of `url`, where there is none of that name."""
+    import psycopg  # noqa: PLC0415
+
     with psycopg.connect(url, autocommit=True) as connection:
         known = connection.execute("select 1 from pg_database where datname = %s", [name])
         if known.fetchone() is None:

@@ -104,7 +104,8 @@ class Preparation:
         self._child = child = self.plan.preparing(self.drives, stage, damage)
         child.start()
         assert child.process is not None
-        if not Home(self.config.home).credentials.exists():
+        self.plan.fork_server.load_servers(with_celery=not self.plan.is_direct)
+        if not self.plan.is_direct and not Home(self.config.home).credentials.exists():
             self.plan.fork_server.load_rest(wait=False)  # while the schema is created
         began = reported = monotonic()
         while True:

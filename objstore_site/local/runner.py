@@ -44,7 +44,6 @@ from objstore_site.local.ports import refuse_taken_ports
 from objstore_site.local.preparing import Preparation
 from objstore_site.local.servers import LocalServers
 from objstore_site.local.terminal import Terminal
-from objstore_site.processes import safety
 from objstore_site.processes.readiness import probe_gateway
 from objstore_site.processes.usable import refuse_unusable_settings, refuse_unusable_sftp
 from objstore_site.recovery import last_run
@@ -54,6 +53,8 @@ from storage_nodes.node import one_drive
 if TYPE_CHECKING:
     from objstore_site.failover.servers import ClusterServers
 
+# Imported only for external servers: the runner needs no database driver otherwise.
+_SAFETY = "objstore_site.processes.safety"
 READY_WITHIN_S = 180.0
 # In a cluster, the jobs that would make a gateway ready may have to run on this host.
 BACKGROUND_AFTER_S = 20.0
@@ -251,7 +252,8 @@ class Runner:
 
     def _launch_background(self, waiting: list[Child]) -> None:
         assert self.plan is not None
-        self.plan.fork_server.load_rest(wait=not self.config.cluster.idle_s)
+        if not self.plan.is_direct:
+            self.plan.fork_server.load_rest(wait=not self.config.cluster.idle_s)
         self._launch(waiting)
         waiting.clear()
 
@@ -323,6 +325,7 @@ class Runner:
         while not self._stops:
             self._open_cell_port()
             self._follow_disks()
+            self._stop_surplus_nodes()
             with adoption.reaping_orphan():
                 self._restart_the_dead()
             for child in self.children:
@@ -354,6 +357,16 @@ class Runner:
         if is_single and self._is_outdated():
             self.terminal.step("database", "is older than the drives; restarting to recover")
             raise RestartNeeded
+
+    def _stop_surplus_nodes(self) -> None:
+        """After `objstore cluster consolidate`."""
+        surplus = [child for child in self.children if child.stop_order == NODES][1:]
+        if surplus and one_drive.is_marked(self.home.path):
+            for child in surplus:
+                self.children.remove(child)
+                child.ask_to_stop()
+            self._finish(surplus)
+            self.terminal.step("nodes", "reduced to one")
 
     def _is_outdated(self) -> bool:
         return OutdatedDatabase().message in _unready(self.config, timeout_s=10)
@@ -475,9 +488,9 @@ def run(
     server_context(config.tls)  # Reject an unusable certificate before anything starts.
     cluster = _cluster_servers(config)
     if config.database.url and cluster is None:
-        safety.refuse_unsafe_database(config)
+        importlib.import_module(_SAFETY).refuse_unsafe_database(config)
     if config.redis.url and cluster is None:
-        safety.refuse_absent_redis(config)
+        importlib.import_module(_SAFETY).refuse_absent_redis(config)
     runner = Runner(config, terminal, drives, cluster)
     runner.run(given)
     return runner.wants_restart

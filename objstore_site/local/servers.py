@@ -14,13 +14,12 @@ from objstore_site.local import ballast, database_path, programs
 from objstore_site.local.home import Home
 from objstore_site.local.postgres import (
     EmbeddedPostgres,
-    create_database,
     is_alive,
     memory_settings,
     wal_settings,
 )
 from objstore_site.local.redis import EmbeddedRedis
-from objstore_site.processes.safety import connections_needed
+from objstore_site.processes.connections import connections_needed
 from objstore_site.running import Servers
 from storage_nodes.node.keyfile import load
 
@@ -97,7 +96,7 @@ class LocalServers:
             self.redis.start()
         if self.postgres is not None:
             self.postgres.start()
-            create_database(self.postgres.url("postgres"), "objstore")
+            self.postgres.provide_database()
 
     def start_again(self) -> list[str]:
         """Start what died; the names of those."""

@@ -12,10 +12,12 @@ import logging
 
 import psycopg
 
+from objstore_core.base.compat import released_name
 from objstore_core.base.config import Config
 from objstore_core.base.db import conninfo
 from objstore_core.base.db.standbys import STANDBYS, Standbys
 from objstore_core.base.errors import ConfigurationError
+from objstore_site.processes.connections import connections_needed as connections_needed
 
 log = logging.getLogger(__name__)
 
@@ -50,39 +52,6 @@ _POOLED = (
     " transaction mode: connect to PostgreSQL directly, or set pool_mode=session and"
     " ignore_startup_parameters=options"
 )
-# Look-ups of configuration by the ORM, per gateway worker.
-ORM_CONNECTIONS = 2
-# A Celery child: its ORM connection, its lanes, its lease renewal.
-WORKER_CONNECTIONS = 6
-# Processes of the worker that only writes the journal: two, so that a snapshot is in nobody's way.
-JOURNAL_WORKERS = 2
-# Celery's parent (watchdog), dispatcher with its health loop, beat, an operator's commands.
-OTHER_CONNECTIONS = 12
-
-
-def connections_needed(config: Config, *, at_peak: bool = True) -> int:
-    """How many connections the processes of this configuration open at most.
-
-    The console and the job workers open an object store's connections only when they need them.
-    """
-    stores = config.s3.workers + (2 + config.jobs.workers if at_peak else 0)
-    external = config.jobs.external_threads + WORKER_CONNECTIONS if at_peak else 0
-    database = config.database
-    per_gateway = (
-        database.lookup_connections
-        + database.commit_connections
-        + database.waiting_connections
-        + database.listing_connections
-        + database.misc_connections
-        + ORM_CONNECTIONS
-    )
-    return (
-        stores * per_gateway
-        + config.console.threads
-        + (config.jobs.workers + JOURNAL_WORKERS) * WORKER_CONNECTIONS
-        + external
-        + OTHER_CONNECTIONS
-    )
 
 
 def refuse_absent_redis(config: Config) -> None:
@@ -181,3 +150,8 @@ def _problems(found: dict[str, str], needed: int) -> list[str]:
             f" {found['max_connections']}: raise it, or lower OBJSTORE_S3_WORKERS"
         )
     return problems
+
+
+def __getattr__(name: str) -> object:
+    moved = ["JOURNAL_WORKERS", "ORM_CONNECTIONS", "OTHER_CONNECTIONS", "WORKER_CONNECTIONS"]
+    return released_name(__name__, name, {"objstore_site.processes.connections": moved})

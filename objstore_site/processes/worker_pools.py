@@ -15,6 +15,7 @@ from objstore_core.base.config import Jobs
 from objstore_core.base.isolation import python_command
 from objstore_core.jobs.catalogue import FAMILIES
 from objstore_site.local import privileges
+from objstore_site.processes.connections import JOURNAL_WORKERS
 
 STORAGE, EXTERNAL = "storage", "external"
 POOLS = (STORAGE, EXTERNAL)
@@ -24,6 +25,15 @@ def queues(pool: str) -> list[str]:
     """The Celery queues that this pool consumes. Each queue belongs to exactly one pool."""
     is_external = pool == EXTERNAL
     return sorted({family.queue for family in FAMILIES.values() if family.external == is_external})
+
+
+def limits(settings: Jobs) -> dict[str, int]:
+    """How many jobs of each pool, and of the journal, may run at once."""
+    return {
+        STORAGE: settings.workers,
+        EXTERNAL: settings.external_threads,
+        "journal": JOURNAL_WORKERS,
+    }
 
 
 def celery_options(pool: str, settings: Jobs, concurrency: int | None) -> list[str]:

@@ -6,8 +6,6 @@ import argparse
 from pathlib import Path
 from typing import Any
 
-import yaml
-
 from objstore_core.base.settings.file import MAX_SIZE_BYTES
 from objstore_site.local.complaint import Complaint
 
@@ -18,6 +16,8 @@ def read(path: str) -> dict[str, Any] | None:
     """None unless it is a readable file in MinIO's format. A pipe is left unread."""
     if not Path(path).is_file():
         return None
+    import yaml  # noqa: PLC0415
+
     try:
         with open(path, "rb") as file:
             document = yaml.load(file.read(MAX_SIZE_BYTES), Loader=yaml.BaseLoader)

@@ -31,6 +31,7 @@ def test_a_gateway_loads_no_library_of_other_roles() -> None:
 def test_an_unused_audit_loads_only_its_tables() -> None:
     loaded = loaded_by(
         "import objstore_site.wsgi, objstore_site.urls, workers.runtime.dispatcher;"
+        " import workers.runtime.tasks;"
         " workers.runtime.tasks.load_handlers()"
     )
     parts = {name.split(".")[2] for name in loaded if name.startswith("objstore_features.audit.")}

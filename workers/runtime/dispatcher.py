@@ -11,6 +11,7 @@ from __future__ import annotations
 import logging
 import threading
 from collections.abc import Callable, Sequence
+from importlib import import_module
 from typing import Any
 from uuid import UUID
 
@@ -23,9 +24,9 @@ from objstore_core.jobs import queries, trusted_clock
 from objstore_core.jobs.catalogue import FAMILIES, LONGEST_WAIT_S
 from objstore_features.backup import settings as backup_settings
 from storage_nodes.cluster import database_disks
-from workers.runtime import beat, waking
+from workers.runtime import slots, waking
 from workers.runtime.gauges import Gauges
-from workers.runtime.tasks import Due, lying, publish
+from workers.runtime.runner import Due
 
 log = logging.getLogger(__name__)
 
@@ -33,6 +34,8 @@ SWEEP_EVERY_S = 5.0
 # After a failure of PostgreSQL or Redis.
 RETRY_AFTER_S = 1.0
 _WAKE_EVERY_S = 0.5
+_CELERY_TASKS = "workers.runtime.tasks"
+_SENT = "SELECT id FROM job WHERE state = 'ready' AND sent_at IS NOT NULL"
 _ANY_JOB = "SELECT true FROM job ORDER BY id LIMIT 1"
 
 READ = failpoints.declare(
@@ -53,13 +56,18 @@ Lying = Callable[[Sequence[str]], list[UUID]]
 class Dispatcher:
     """One round after the other; keeps nothing that matters in memory."""
 
-    def __init__(self, send: Publish = publish, lying: Lying = lying) -> None:
-        self._send = send
-        self._lying = lying
+    def __init__(self, send: Publish | None = None, lying: Lying | None = None) -> None:
+        self._send: Publish = send or import_module(_CELERY_TASKS).publish
+        self._lying: Lying = lying or import_module(_CELERY_TASKS).lying
         self._sweep_at = self._wake_at = 0.0
         self._families = sorted(FAMILIES)
         self._scheduled = [name for name in self._families if FAMILIES[name].every_s is not None]
         self._rooms = [FAMILIES[name].window for name in self._families]
+
+    @classmethod
+    def direct(cls) -> Dispatcher:
+        """For the worker of `direct`, which reads the marked rows. There is no message to lose."""
+        return cls(lambda batch: None, lambda families: [row[0] for row in statements.rows(_SENT)])
 
     def round(self) -> int:
         """Publish what is due now; how many that was."""
@@ -135,7 +143,7 @@ def run(
     """Dispatch until `stop` is set; failures of PostgreSQL or Redis are waited out."""
     dispatcher, gauges = dispatcher or Dispatcher(), Gauges()
     database_disk = database_disks.Watcher()
-    ticker, clock_watcher = beat.Ticker(), trusted_clock.Watcher()
+    ticker, clock_watcher = slots.Ticker(), trusted_clock.Watcher()
     while not stop.is_set():
         try:
             _listen()
@@ -147,7 +155,7 @@ def run(
                 _round(dispatcher, gauges)
                 wait_s = config().jobs.poll_s
                 if with_beat:
-                    wait_s = min(wait_s, beat.TICK_S - clock.timestamp() % beat.TICK_S)
+                    wait_s = min(wait_s, slots.TICK_S - clock.timestamp() % slots.TICK_S)
                 _wait_for_notice(wait_s)
         except Exception as why:
             log.warning("Dispatcher restarting", extra={"why": f"{type(why).__name__}: {why}"})
@@ -167,7 +175,7 @@ def _round(dispatcher: Dispatcher, gauges: Gauges) -> None:
     gauges.keep(is_idle=not sent)
 
 
-def _tick(ticker: beat.Ticker) -> None:
+def _tick(ticker: slots.Ticker) -> None:
     """A failing schedule must not hold up the jobs that are queued already."""
     try:
         ticker.tick()

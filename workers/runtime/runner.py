@@ -12,7 +12,7 @@ import threading
 from dataclasses import dataclass
 from uuid import UUID
 
-from django.db import Error, connection
+from django.db import Error, close_old_connections, connection
 
 from objstore_core.base import clock
 from objstore_core.base.config import config
@@ -29,6 +29,8 @@ from workers.runtime.renewal import renewals
 
 log = logging.getLogger(__name__)
 
+# The threads of the external pool share one metrics file.
+_metrics_lock = threading.Lock()
 ERROR_CHARACTERS = 2000
 # However slow a family is to be, a step follows within this: a job that rests keeps its worker.
 LONGEST_REST_S = 10.0
@@ -43,6 +45,35 @@ class Pace:
     # A long job gives others a turn at the next step it can resume from, and goes on later; far
     # below the broker's visibility time-out.
     slice_s: float = 15.0
+
+
+@dataclass(frozen=True, slots=True)
+class Due:
+    """A job that is to be published."""
+
+    job_id: UUID
+    family: str
+
+
+def run_delivered(job_id: UUID) -> None:
+    """`run_job` in a worker, which also looks after its connection and its metrics."""
+    close_old_connections()
+    try:
+        run_job(job_id)
+    finally:
+        if connection.errors_occurred:
+            # It may lead to a server that answers and takes no writes any more.
+            connection.close()
+        _write_metrics()
+
+
+def _write_metrics() -> None:
+    """After every job: nobody knows when the next one comes, or whether this process sees it."""
+    try:
+        with _metrics_lock:
+            metrics.write(config().home / "run" / "metrics", "worker")
+    except OSError as why:
+        log.warning("metrics cannot be written", extra={"why": str(why)})
 
 
 def run_job(job_id: UUID, pace: Pace | None = None) -> str:

@@ -9,58 +9,28 @@ from __future__ import annotations
 import importlib
 import json
 import logging
-import threading
 from base64 import b64decode
 from collections.abc import Sequence
-from dataclasses import dataclass
 from typing import Any
 from uuid import UUID
 
 from celery import Task, current_app, shared_task
 from celery.signals import worker_init
-from django.db import close_old_connections, connection
 
-from objstore_core.base.config import config
-from objstore_core.base.observability import metrics
 from objstore_core.jobs.catalogue import FAMILIES, Family
 from workers.runtime.registry import handler_of
-from workers.runtime.runner import run_job
+from workers.runtime.runner import Due as Due
+from workers.runtime.runner import run_delivered
 
 log = logging.getLogger(__name__)
-# The threads of the external pool share one metrics file.
-_metrics_lock = threading.Lock()
-
-
-@dataclass(frozen=True, slots=True)
-class Due:
-    """A job that is to be published."""
-
-    job_id: UUID
-    family: str
 
 
 def _task(family: Family) -> Task[[str], None]:
     @shared_task(name=family.task)
     def run(job_id: str) -> None:
-        close_old_connections()
-        try:
-            run_job(UUID(job_id))
-        finally:
-            if connection.errors_occurred:
-                # It may lead to a server that answers and takes no writes any more.
-                connection.close()
-            _write_metrics()
+        run_delivered(UUID(job_id))
 
     return run
-
-
-def _write_metrics() -> None:
-    """After every job: nobody knows when the next one comes, or whether this process sees it."""
-    try:
-        with _metrics_lock:
-            metrics.write(config().home / "run" / "metrics", "worker")
-    except OSError as why:
-        log.warning("metrics cannot be written", extra={"why": str(why)})
 
 
 TASKS: dict[str, Task[[str], None]] = {family.name: _task(family) for family in FAMILIES.values()}

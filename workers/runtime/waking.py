@@ -20,7 +20,7 @@ WHERE state = 'ready' AND sent_at < statement_timestamp() - interval '0.5 s'
 
 def wake(families: Iterable[str]) -> None:
     """Does nothing unless the runner starts workers on demand."""
-    pools = {_pool_of(name) for name in families if name in FAMILIES}
+    pools = {pool_of(name) for name in families if name in FAMILIES}
     for pool, channel in zip(activation.WORKER_POOLS, activation.sockets, strict=False):
         if pool in pools:
             with suppress(OSError):  # the socket fills up while the worker runs
@@ -33,7 +33,8 @@ def wake_for_waiting() -> None:
         wake(name for (name,) in statements.rows(_WAITING))
 
 
-def _pool_of(name: str) -> str:
+def pool_of(name: str) -> str:
+    """The worker pool that runs this job type."""
     if name == JOURNAL.name:
         return "journal"
     return "external" if FAMILIES[name].external else "storage"

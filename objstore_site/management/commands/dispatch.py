@@ -7,13 +7,13 @@ from __future__ import annotations
 import argparse
 import signal
 import threading
+from importlib import import_module
 from types import FrameType
 from typing import Any
 
 from objstore_core.base.config import config
 from objstore_core.base.observability import logs
 from objstore_core.django_helpers.commands import StoreCommand
-from objstore_site.celery import app
 from storage_nodes.cluster import health
 from workers.runtime import dispatcher
 
@@ -26,10 +26,13 @@ class Command(StoreCommand):
 
     def add_arguments(self, parser: argparse.ArgumentParser) -> None:
         parser.add_argument("--with-beat", action="store_true", help="Also queue periodic jobs.")
+        parser.add_argument("--direct", action="store_true", help=argparse.SUPPRESS)
 
     def handle(self, *args: Any, **options: Any) -> None:
-        # Jobs are published through the application these families are routed by.
-        app.set_current()
+        direct = dispatcher.Dispatcher.direct() if options["direct"] else None
+        if direct is None:
+            # Jobs are published through the application these families are routed by.
+            import_module("objstore_site.celery").app.set_current()
         logs.set_up("dispatcher", config().logs.level)
         stop = threading.Event()
 
@@ -40,5 +43,5 @@ class Command(StoreCommand):
         signal.signal(signal.SIGINT, end)
         watching = threading.Thread(target=health.run, args=(stop,), name="health", daemon=True)
         watching.start()
-        dispatcher.run(stop, with_beat=options["with_beat"])
+        dispatcher.run(stop, direct, with_beat=options["with_beat"])
         watching.join(timeout=10)
