@@ -62,7 +62,7 @@ def archive_new_wal(check: Check, *, wait_s: float = 0) -> None:
 
 
 def archive_until(moment: datetime) -> None:
-    """Try to make a recent time restorable, since an idle store archives only every ten minutes."""
+    """Try to make a recent time restorable, since an idle store seldom archives."""
     try:
         if BackupState.objects.exclude(chain="").filter(archived__lt=moment).exists():
             archive_new_wal(lambda: None, wait_s=30)

@@ -15,6 +15,35 @@ RETRY_S, MAX_RETRY_S = 300.0, 3600.0
 TEST_RETRY_S = 900.0
 
 
+# The cursor of a `backup_wal` round that found only the store's own heartbeats.
+IDLE = "idle"
+_MAY_WAL_WAIT = """
+SELECT NOT store_active_since(b.archived) AND pg_current_wal_lsn() - '0/0' - b.archived_lsn < least(
+           1 << 30, nullif(pg_size_bytes(current_setting('max_slot_wal_keep_size')), -1) / 2)
+  FROM backup_state b WHERE b.chain <> '' AND b.wal_error = '' AND b.destination = 'drives'
+"""
+_LAST_IDLE = """
+SELECT max(finished) FROM job_done
+ WHERE family = 'backup_wal' AND finished > now() - interval '1 hour' AND cursor #>> '{}' = %s
+"""
+
+
+def may_wal_wait() -> bool:
+    """Whether archiving would wake the drives of an idle store, whose slot can keep the WAL."""
+    settings = effective()
+    return (
+        settings.enabled
+        and settings.destination == "drives"
+        and bool(statements.one(_MAY_WAL_WAIT))
+    )
+
+
+def wal_last_idle() -> datetime | None:
+    """When the archive was lately found to lack no change, without being written to."""
+    found: datetime | None = statements.one(_LAST_IDLE, IDLE)
+    return found
+
+
 def has_work() -> bool:
     """Whether a base backup or a restore test is due."""
     if not effective().enabled:

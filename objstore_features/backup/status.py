@@ -54,7 +54,10 @@ def current() -> Status:
         state, message = OK, "Backups are up to date."
     wal_lag_s = None
     if newest and not row.wal_unavailable:
-        wal_lag_s = max(0.0, (now - (newest.restorable_until or newest.finished)).total_seconds())
+        complete_at = newest.restorable_until or newest.finished
+        if row.chain and newest.chain == row.chain:
+            complete_at = max(complete_at, due.wal_last_idle() or complete_at)
+        wal_lag_s = max(0.0, (now - complete_at).total_seconds())
         if state == OK and (doubt := _doubt(row, newest)):
             state, message = OVERDUE if wal_lag_s > GRACE_S else PENDING, doubt
         elif state == OK and wal_lag_s > MAX_WAL_LAG_S:

@@ -8,6 +8,7 @@ from django.db import transaction
 
 from objstore_core.django_helpers import statements
 from objstore_core.jobs.catalogue import FAMILIES
+from objstore_features.backup import due
 from objstore_features.backup.models import BackupState
 from workers.runtime.beat import queue_due
 
@@ -79,3 +80,20 @@ def test_a_due_backup_is_noticed():
 def test_the_beat_of_an_earlier_release_still_queues_everything():
     statements.changed("UPDATE job_family SET last_slot = now() - interval '31 s'")
     assert statements.one("SELECT bool_and(slot_is_worth_it(name)) FROM job_family")
+
+
+@pytest.mark.parametrize(
+    ("change", "may_wait"),
+    [
+        ("SELECT 1", True),
+        ("UPDATE journal_state SET copied = now()", False),
+        ("UPDATE backup_state SET wal_error = 'failed'", False),
+        ("UPDATE backup_state SET destination = '/backups'", False),
+        ("UPDATE backup_state SET archived_lsn = archived_lsn - (1 << 30)", False),
+    ],
+)
+def test_only_an_idle_store_spares_its_drives_the_wal(change, may_wait):
+    lsn = statements.one("SELECT (pg_current_wal_lsn() - '0/0')::bigint")
+    BackupState.change(chain="a", destination="drives", archived=TransactionNow(), archived_lsn=lsn)
+    statements.changed(change)
+    assert due.may_wal_wait() is may_wait
