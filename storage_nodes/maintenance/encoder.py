@@ -27,7 +27,8 @@ from storage_nodes.formats.shard_file import (
     salt,
     verify_blocks,
 )
-from storage_nodes.stores.base import Buffer, Purpose, ShardReader, ShardStore
+from storage_nodes.formats.shard_name import ShardName
+from storage_nodes.stores.base import Buffer, Purpose, ShardFile, ShardReader, ShardStore
 
 # One trip to a drive; a multiple of the block size, and what HTTP stores carry in one request.
 PIECE = 1 << 20
@@ -50,12 +51,12 @@ async def write(
     cells = _cells(space, striping)
     parity = _parity(cells, code)
     footers: dict[int, ShardFooter] = {}
+    files = await _create_all(layout, striping.shard_length, stores, purpose)
 
     async def publish(index: int) -> None:
         source, place = (cells, index) if index < code.needed else (parity, index - code.needed)
         column = [stripe[place] for stripe in source]
-        store = stores[layout.drives[index]]
-        footers[index] = await _publish(layout, index, column, len(space), store, purpose)
+        footers[index] = await _publish(layout.name(index), files[index], column, len(space))
         if len(footers) == layout.policy.width // 2 + 1:
             await SOME_SHARDS.reach()
 
@@ -94,23 +95,30 @@ def _parity(cells: list[list[Buffer]], code: Coder) -> list[list[Buffer]]:
     return stripes
 
 
+async def _create_all(
+    layout: CodedLayout, length: int, stores: Mapping[int, ShardStore], purpose: Purpose
+) -> list[ShardFile]:
+    """All files or none, so that an attempt without enough space leaves nothing that takes some."""
+    size = HEADER_SIZE + length + footer_size(length)
+
+    async def create(index: int) -> ShardFile:
+        return await stores[layout.drives[index]].create(
+            layout.name(index), purpose=purpose, size_bytes=size, header=layout.header(index).pack()
+        )
+
+    results = await asyncio.gather(*map(create, range(layout.policy.width)), return_exceptions=True)
+    files = [one for one in results if not isinstance(one, BaseException)]
+    for error in results:
+        if isinstance(error, BaseException):
+            await asyncio.gather(*(file.abandon() for file in files))
+            raise error
+    return files
+
+
 async def _publish(
-    layout: CodedLayout,
-    index: int,
-    column: Sequence[Buffer],
-    segment_size: int,
-    store: ShardStore,
-    purpose: Purpose,
+    name: ShardName, file: ShardFile, column: Sequence[Buffer], segment_size: int
 ) -> ShardFooter:
     """One shard file, durable under its name."""
-    name = layout.name(index)
-    length = sum(len(cell) for cell in column)
-    file = await store.create(
-        name,
-        purpose=purpose,
-        size_bytes=HEADER_SIZE + length + footer_size(length),
-        header=layout.header(index).pack(),
-    )
     try:
         sums = BlockSums(name)
         offset, waiting, size = HEADER_SIZE, list[Buffer](), 0

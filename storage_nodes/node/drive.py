@@ -42,6 +42,8 @@ from storage_nodes.stores.base import Buffer, Purpose, ShardStat, Space
 
 _IfTaken: TypeAlias = Literal["refuse", "keep", "replace"]
 
+_ROOM_TO_MOVE = 100 << 20
+
 _before_fsync = failpoints.declare(
     "node.write.before_fsync", point="C2", doc="bytes written, not yet synced"
 )
@@ -72,12 +74,15 @@ class DriveLimits:
 
         Objects are deleted and keys disabled while drives are full: the journal's changes, which
         have to tell of it, may take half of what is kept from everything else. What is deleted of
-        small objects frees no room before the others have moved: they may take a quarter.
+        small objects frees no room before the others have moved: they may take a quarter, or
+        nearly half of a reserve whose quarter would not hold a segment.
         """
         kept = drive_reserve(size_bytes, self.reserve_fraction, self.reserve_bytes)
         if isinstance(name, JournalName) and name.kind == "jrn":
             return kept // 2
-        return kept * 3 // 4 if purpose == "moved" else kept
+        if purpose == "moved":
+            return min(kept * 3 // 4, max(kept * 9 // 16, kept - _ROOM_TO_MOVE))
+        return kept
 
 
 class Drive:
@@ -122,6 +127,7 @@ class Drive:
             try:
                 if size_bytes:
                     self.disk.allocate(file.fd.fd, size_bytes, as_length=purpose == "pack")
+                    self._make_room(0, name, purpose)  # others may have allocated at the same time
                 if header:
                     self.disk.write(file.fd.fd, 0, [header])
                 if purpose == "pack":

@@ -10,6 +10,7 @@ import time
 from collections.abc import Iterator
 from contextlib import suppress
 from dataclasses import dataclass
+from datetime import datetime
 from uuid import UUID
 
 from objects.maintenance import rewrite
@@ -38,7 +39,7 @@ RESTED_S = 1.0
 _START = UUID(int=0)
 
 _IS_PAUSED = "SELECT paused FROM job_family WHERE name = %s"
-_IS_ENCODING = "SELECT true FROM job WHERE family = 'encode' AND state = 'leased' LIMIT 1"
+_IS_ENCODING = "SELECT true FROM job WHERE family = 'encode' AND state = 'leased' AND attempts = 1"
 _STAGED = """
 state = 'sealed' AND layout = 'replicated' AND starts_with(storage_policy, 'ec-')
 AND drives && %s::integer[] AND id::text NOT IN (
@@ -49,7 +50,7 @@ ORDER BY id LIMIT 100
 _REPLACED = """
 SELECT r.id FROM retired_layout r JOIN segment s ON s.id = r.segment_id
  WHERE r.trashed_at IS NULL AND r.drives && %s::integer[]
-   AND (s.state = 'dead' OR r.epoch < s.epoch)
+   AND (s.state = 'dead' OR r.epoch < s.epoch OR r.not_before <= clock_timestamp())
    AND r.not_before <= clock_timestamp() + make_interval(secs => %s)
 """
 _END_GRACE = """
@@ -59,36 +60,44 @@ UPDATE retired_layout r SET not_before = least(not_before, clock_timestamp()) FR
 _AWAITS_JOURNAL = """
 SELECT true FROM retired_layout WHERE id = ANY (%s) AND since >= (SELECT journal_covers()) LIMIT 1
 """
-_TRASHED = "SELECT true FROM retired_layout WHERE id = ANY (%s) AND trashed_at IS NOT NULL LIMIT 1"
+# The remains of failed attempts do not count as progress, because each round may leave more.
+_TRASHED_DATA = """
+SELECT true FROM retired_layout r JOIN segment s ON s.id = r.segment_id
+ WHERE r.id = ANY (%s) AND r.trashed_at IS NOT NULL
+   AND (r.epoch < s.epoch OR s.state = 'dead' AND s.size > 0 AND s.created < %s) LIMIT 1
+"""
 
 
 def relieve(cursor: str | None, context: Context) -> Iterator[Step]:
     """Run rounds until no drive is short of space, or nothing more can be freed."""
     wait_if_held()
     after, done = UUID(cursor) if cursor else _START, 0
+    began = statements.one("SELECT created FROM job WHERE id = %s", context.job_id)
     while not _is_paused(COLLECT):
         here = storage()
         if not (short := _purge_short_drives(here)):
             return
-        work = _Round(here, short, context)
+        work = _Round(here, short, context, began)
         work.bury()
-        is_encoding = work.encode()
+        work.encode()
         after = work.compact(after)
-        if work.trash():
-            _purge_short_drives(here)
-        elif is_encoding:
+        is_encoding = statements.one(_IS_ENCODING)
+        work.free()
+        if not work.has_progressed and after == _START:
+            if not is_encoding:
+                return
             time.sleep(REWRITE_S)
-        elif after == _START:
-            return
         done += 1
         yield Step(done=done, cursor=str(after))
 
 
-@dataclass(frozen=True)
+@dataclass
 class _Round:
     here: Storage
     short: list[int]
     context: Context
+    job_began: datetime
+    has_progressed: bool = False
 
     def bury(self) -> None:
         grace_s = config().jobs.grace_s
@@ -97,17 +106,16 @@ class _Round:
         while after is not None:
             after, unreferenced = rewrite.unnamed(after, collect.PAGE)
             for segment_id in unreferenced:
-                rewrite.bury(segment_id, grace_s)
+                self.has_progressed |= rewrite.bury(segment_id, grace_s)
 
-    def encode(self) -> bool:
-        """Does not wait for a free worker. Returns whether others are encoding too."""
+    def encode(self) -> None:
+        """Here, because their own jobs may be backing off or waiting for a worker."""
         until = clock.monotonic() + REWRITE_S
         for row in () if _is_paused(ENCODE) else layouts.segments(_STAGED, self.short):
             with suppress(NotYet, DriveFull):  # its own job tries again
                 list(encode.encode(str(row.id), None, self.context))
             if clock.monotonic() > until:
                 break
-        return bool(statements.one(_IS_ENCODING))
 
     def compact(self, after: UUID) -> UUID:
         """Returns where the next round continues."""
@@ -120,18 +128,19 @@ class _Round:
                 break
             sparse.sort(key=lambda one: one.named / one.size)
             for count in compact.merge(sparse, self.here, self.context):
-                if count and clock.monotonic() > until:
-                    return after
+                self.has_progressed |= bool(count)
+                if clock.monotonic() > until:
+                    return after if self.has_progressed else last
             after = last
             if clock.monotonic() > until:
                 return after
         return _START
 
-    def trash(self) -> bool:
-        """Whether any files have moved to the trash."""
+    def free(self) -> None:
+        """Delete replaced and dead files."""
         ids = [one for (one,) in statements.rows(_REPLACED, self.short, config().jobs.grace_s)]
         if not ids:
-            return False
+            return
         enqueue(JOURNAL)
         time.sleep(READERS_S)
         deadline = clock.monotonic() + JOURNAL_S
@@ -139,7 +148,8 @@ class _Round:
             time.sleep(0.1)
         statements.changed(_END_GRACE, ids)
         list(collect.trash_due(self.here, self.context))
-        return bool(statements.one(_TRASHED, ids))
+        _purge_short_drives(self.here)
+        self.has_progressed |= bool(statements.one(_TRASHED_DATA, ids, self.job_began))
 
 
 def _purge_short_drives(here: Storage) -> list[int]:
