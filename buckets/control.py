@@ -14,7 +14,7 @@ from uuid import UUID
 from django.db import IntegrityError, connection, transaction
 from django.db.models.functions import Now
 
-from buckets import directory, principals
+from buckets import directory, extra_drives, principals
 from buckets.configuration.access import BucketPolicy, PublicAccessBlock
 from buckets.configuration.acl import Acl
 from buckets.configuration.container import ContainerAcl
@@ -92,6 +92,8 @@ def create(
     documents = documents or {}
     try:
         with transaction.atomic():
+            if storage_policy:
+                extra_drives.request(policy(storage_policy))
             bucket = Bucket.objects.create(
                 tenant_id=tenant_id,
                 name=name,
@@ -201,6 +203,7 @@ def set_durability(
     with locked(bucket_id) as bucket:
         if own:
             groups.require_open_to(policy(own).group, bucket.tenant_id)
+            extra_drives.request(policy(own))
         for segments in _segment_buckets(bucket):
             if (segments.storage_policy, segments.ack) == (bucket.storage_policy, bucket.ack):
                 set_durability(segments.id, storage_policy=storage_policy, ack=ack, actor=actor)
@@ -343,6 +346,7 @@ def storage_columns(tenant_id: UUID, storage_policy: str) -> dict[str, object]:
     """How this cell would store a bucket of that policy; `InvalidArgument` if it cannot."""
     if own := _own_policy(storage_policy):
         groups.require_open_to(policy(own).group, tenant_id)
+        extra_drives.request(policy(own))
     return {"storage_policy": own or _default_for(tenant_id), "follows_default": not own}
 
 

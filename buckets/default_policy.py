@@ -14,7 +14,7 @@ from uuid import UUID
 from django.db import transaction
 from django.db.models import Exists, OuterRef
 
-from buckets import control
+from buckets import control, extra_drives
 from buckets.models import Bucket
 from objstore_core.base import clock
 from objstore_core.base.config import config
@@ -31,6 +31,7 @@ from storage_nodes.cluster.inventory import DriveView
 from storage_nodes.cluster.placement import in_group
 from storage_nodes.cluster.policy_choice import best_for, protection
 from storage_nodes.models import DefaultPolicy, Drive
+from storage_nodes.node.one_drive import EXTRA_WEIGHT
 from storage_nodes.policy import DEFAULT_GROUP, StoragePolicy, policy
 
 AUTO = "auto"
@@ -58,24 +59,37 @@ def change(text: str, *, actor: str) -> None:
     """Set the default to this policy, or with `auto` let the store choose it again."""
     name = text.strip().lower()
     with _changing() as row:
-        if stored.is_configured() or row.source == Source.SETTING:
-            raise InvalidRequest(
-                f"{stored.SETTING} or --default-policy sets the default policy. Remove it on every"
-                " host and restart first."
-            )
+        _refuse_if_configured(row)
         if name == AUTO:
             drives = _candidates(row)
             chosen, source = _best_for(drives, row), Source.AUTOMATIC
         else:
             drives, chosen, source = [], policy(name), Source.OPERATOR
             groups.require_open_to(groups.existing(chosen.group), None)
-        if (count := _writable_count(chosen)) < chosen.copies_fast:
+        count = _writable_count(chosen)
+        if not extra_drives.request(chosen) and count < chosen.copies_fast:
             raise InvalidArgument(
                 f"{chosen.name} needs {counted(chosen.copies_fast, 'drive')} for a write, but only"
                 f" {count} can take one. Add drives first."
             )
         policy_record.record(chosen.name, source, drives, actor=actor)
         enqueue(DEFAULT_POLICY, detail={"full": True})
+
+
+def start_over(name: str, *, actor: str) -> None:
+    """Record an automatic choice as if the store had begun with it, even one that protects less."""
+    with _changing() as row:
+        _refuse_if_configured(row)
+        policy_record.record(name, Source.AUTOMATIC, _candidates(row), actor=actor)
+        DefaultPolicy.objects.update(first_policy=name)
+
+
+def _refuse_if_configured(row: DefaultPolicy) -> None:
+    if stored.is_configured() or row.source == Source.SETTING:
+        raise InvalidRequest(
+            f"{stored.SETTING} or --default-policy sets the default policy. Remove it on every"
+            " host and restart first."
+        )
 
 
 def apply_setting(*, actor: str) -> None:
@@ -190,7 +204,7 @@ def _candidates(row: DefaultPolicy) -> list[DriveView]:
     return [
         drive
         for drive, entry in zip(drives, policy_record.topology(drives), strict=True)
-        if drive.id not in unseen or entry in row.topology
+        if drive.weight > EXTRA_WEIGHT and (drive.id not in unseen or entry in row.topology)
     ]
 
 

@@ -232,7 +232,7 @@ class Taken:
 
     __slots__ = (
         "_ack", "_held", "_intake", "_name", "_payload", "_policy", "checksum", "etag",
-        "size", "stored",
+        "size", "stored", "was_read_back",
     )  # fmt: skip
 
     def __init__(
@@ -257,6 +257,7 @@ class Taken:
         self._ack = ack
         self._name = name
         self._held = held
+        self.was_read_back = False
 
     @property
     def extents(self) -> list[tuple[UUID, int, int | None, int, int]]:
@@ -268,6 +269,13 @@ class Taken:
         for one in self.stored:
             self._intake.segments.refused(one.segment_id)
         await self.append()
+        if self.was_read_back:
+            await self.read_back()
+
+    async def read_back(self) -> None:
+        """Verify the body on the drives, now and whenever it is appended again."""
+        self.was_read_back = True
+        await self._intake.segments.read_back(self.stored, self._policy)
 
     async def append(self) -> None:
         """Append to an open segment."""

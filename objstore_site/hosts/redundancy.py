@@ -11,10 +11,16 @@ from objstore_core.base.config import Config
 from objstore_site.hosts.findings import Finding
 from storage_nodes.cluster import default_policy, exposure, holds
 from storage_nodes.cluster.status_text import size_text
+from storage_nodes.node import one_drive
 from storage_nodes.policy import policy
 
 _NAMED = 10
 _SEE_JOURNAL = "See `objstore jobs list --family journal`, and check that every node takes writes."
+_ONE_COPY = "The store keeps one copy, with no redundancy: damage is detected but not repaired."
+_ADD_REDUNDANCY = (
+    "Unless the disk is redundant itself, add another with `objstore drive add PATH`, or start with"
+    " `--erasure-coding`."
+)
 _PROTECT = (
     "Wait for the `repair`, `rebalance` and `reencode` jobs if there are any. Otherwise add drives"
     " or hosts, or run `objstore tier reencode BUCKET --storage-policy default`. Parts keep"
@@ -28,12 +34,23 @@ def check(config: Config) -> Iterator[Finding]:
         yield Finding(hold.problem, hold.fix, "error" if hold.ahead else "warning")
     has_nodes = exposure.host_count() > 1
     yield from _journal(has_nodes)
+    if one_drive.is_marked(config.home) and default_policy.current() == "rep-1":
+        yield Finding(_ONE_COPY, _ADD_REDUNDANCY, "warning")
+    else:
+        yield from _stored_data(has_nodes)
+        yield from _policies()
+    yield from _remote_tiers()
+
+
+def _stored_data(has_nodes: bool) -> Iterator[Finding]:
     if size_and_names := _exposed("drives"):
         yield Finding(f"Data has no redundancy: {size_and_names}.", _PROTECT, "warning")
     elif has_nodes and (size_and_names := _exposed("nodes")):
         problem = f"Data would not survive the loss of a node: {size_and_names}."
         yield Finding(problem, _PROTECT, "warning")
-    yield from _policies()
+
+
+def _remote_tiers() -> Iterator[Finding]:
     damaged = RemoteCopy.objects.filter(state=RemoteCopy.State.LIVE).exclude(problem="")
     for tier in damaged.values_list("tier_id", flat=True).distinct():
         yield Finding(

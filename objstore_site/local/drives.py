@@ -56,7 +56,7 @@ def node_drives(config: Config, number: int) -> list[Path]:
     if number == 1 and (paths := remembered_drives(config.home)):
         return paths
     if number == 1 and one_drive.is_marked(config.home):
-        return [one_drive.drive_path(config.home)]
+        return [one_drive.drive_path(config.home), *one_drive.extra_paths(config.home)]
     directory = config.home / "drives" / f"node-{number}"
     return [directory / f"drive-{index}" for index in range(1, config.cluster.drives + 1)]
 

@@ -14,12 +14,14 @@ from objstore_core.base.errors import (
     ConfigurationError,
     InvalidArgument,
     InvalidRequest,
+    NodeUnreachable,
 )
 from objstore_core.jobs.catalogue import REBALANCE
 from objstore_core.jobs.enqueue import enqueue
 from objstore_core.tenants import audit
 from storage_nodes.cluster import registration
 from storage_nodes.models import Drive, Node
+from storage_nodes.node import added_drives
 from storage_nodes.node.host import this_host
 from storage_nodes.node.identity import IDENTITY, DriveRefused, format_drive
 from storage_nodes.node.keyfile import load
@@ -64,6 +66,24 @@ def add_drive(
         drive = registration.drive_row(node, path, identity.drive, group)
         audit.record(actor, "drive.add", str(drive.pk), path=str(path), group=drive.group)
         enqueue(REBALANCE, detail={"full": True})
+    return drive
+
+
+def add_directory(node: Node, path: Path, weight: float) -> Drive:
+    """Create a drive for a node of this home, which need not be running."""
+    home = config().home
+    identity = format_drive(path, load(config().nodes.key_file).cluster)
+    if os.geteuid() == 0:  # a command in a container whose store has given up root
+        owner = path.parent.stat()
+        for entry in (path, *path.iterdir()):
+            os.chown(entry, owner.st_uid, owner.st_gid, follow_symlinks=False)
+    try:
+        _ask(node, lambda client: client.attach(node.name, str(path)))
+    except NodeUnreachable:
+        (home / "nodes" / node.name).mkdir(parents=True, exist_ok=True)
+        added_drives.record(home / "nodes" / node.name, path)
+    drive = registration.drive_row(node, path, identity.drive, DEFAULT_GROUP)
+    Drive.objects.filter(pk=drive.pk).update(weight=weight)
     return drive
 
 

@@ -9,8 +9,11 @@ import os
 from pathlib import Path
 
 from objstore_core.base.io.files import replace_durably
+from storage_nodes.node.identity import IDENTITY
 
 FILE = "one-drive.json"
+# A drive with this weight gets only the shards that must be on different drives.
+EXTRA_WEIGHT = 0.0001
 
 
 def is_marked(home: Path) -> bool:
@@ -31,9 +34,19 @@ def unmark(home: Path) -> None:
         file.unlink(missing_ok=True)
 
 
-def drive_path(home: Path, index: int = 1) -> Path:
-    """The drive, or one of the directories that a policy with redundancy adds beside it."""
-    return home / "drives" / "node-1" / f"drive-{index}"
+def drive_path(home: Path) -> Path:
+    """The one drive."""
+    return home / "drives" / "node-1" / "drive-1"
+
+
+def extra_path(home: Path, number: int) -> Path:
+    """A directory that is added beside it for a policy with redundancy."""
+    return drive_path(home).with_name(f"extra-{number}")
+
+
+def extra_paths(home: Path) -> list[Path]:
+    """Those that have been formatted."""
+    return sorted(file.parent for file in drive_path(home).parent.glob(f"extra-*/{IDENTITY}"))
 
 
 def _files(home: Path) -> tuple[Path, Path]:

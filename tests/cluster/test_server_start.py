@@ -51,7 +51,9 @@ def test_it_starts_among_foreign_variables_and_files_and_after_a_chmod(store):
     s3.put_object(Bucket="logs", Key="a", Body=b"kept")
     store.wait_for_console()
     wait_for(lambda: any(store.home.glob(f"drives/*/*/{JOURNAL}/*")), "a job", tail=store.log_tail)
-    assert "logs" in store.manage("bucket", "list")
+    assert store.sql("SELECT DISTINCT storage_policy, drives FROM segment") == [("rep-1", [1])]
+    assert "logs" in store.manage("bucket", "set", "logs", "--storage-policy", "ec-2-1")
+    s3.put_object(Bucket="logs", Key="coded", Body=bytes(9 << 20))
     assert store.is_ready(), "under nohup, a hangup must not stop it"
     assert store.interrupt() == 0
 
@@ -61,4 +63,6 @@ def test_it_starts_among_foreign_variables_and_files_and_after_a_chmod(store):
     s3 = client_for(store.access.endpoint, *KEY)
     assert [one["Name"] for one in s3.list_buckets()["Buckets"]] == ["later", "logs"]
     assert s3.get_object(Bucket="logs", Key="a")["Body"].read() == b"kept"
+    headers = s3.head_object(Bucket="logs", Key="coded")["ResponseMetadata"]["HTTPHeaders"]
+    assert headers["x-objstore-durability"] == "coded-3"
     assert (store.home / "keys").stat().st_mode & 0o007 == 0

@@ -14,6 +14,7 @@ import pytest
 from objstore_core.base.config import Config, config, override
 from objstore_site.local import ballast, ports
 from objstore_site.local.complaint import Complaint
+from objstore_site.local.drives import node_count
 from objstore_site.local.home import Home
 from objstore_site.local.terminal import Terminal
 from objstore_site.management.commands import rebuild
@@ -293,3 +294,33 @@ def test_the_sftp_flags_become_settings(start, capsys, tmp_path, monkeypatch):
     assert "no effect: --sftp=trusted-user-ca-key." in capsys.readouterr().err
     with pytest.raises(Complaint, match="KEY=VALUE"):
         start("--sftp=:8022")
+
+
+@pytest.mark.parametrize(
+    ("argv", "nodes"),
+    [
+        ([], 1),
+        (["--default-policy=rep-1"], 1),
+        (["--erasure-coding"], 3),
+        (["--default-policy=ec-4-2"], 3),
+        (["--set=cluster.nodes=2"], 2),
+    ],
+)
+def test_a_new_store_has_one_drive_unless_more_are_asked_for(start, argv, nodes):
+    assert node_count(start(*argv)) == nodes
+
+
+def test_an_existing_store_keeps_its_drives(start, data):
+    start("--erasure-coding")
+    (data / "drives/node-1/drive-1").mkdir(parents=True)
+    assert node_count(start()) == 3
+
+
+@pytest.mark.parametrize("lost", ["one-drive.json", "drives/one-drive.json"])
+def test_either_marker_keeps_the_one_drive(start, data, lost):
+    start()
+    golden = Path(__file__).parent.parent / "golden/one-drive-1.json"
+    assert (data / lost).read_bytes() == golden.read_bytes()
+    (data / "drives/node-1/drive-1").mkdir(parents=True)
+    (data / lost).unlink()
+    assert node_count(start()) == 1

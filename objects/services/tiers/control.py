@@ -10,6 +10,7 @@ from django.db import transaction
 from django.db.models import F, Max
 
 from buckets import control as buckets
+from buckets import extra_drives
 from buckets.access_levels import INTELLIGENT_TIERING
 from buckets.configuration.lifecycle import LifecycleConfiguration
 from buckets.models import AccessLevel, BucketDocument, StorageClass
@@ -226,6 +227,7 @@ def _configure(
     changed = []
     if storage_policy:
         groups.existing(policy(storage_policy).group)
+        extra_drives.request(policy(storage_policy))
         row.storage_policy = policy(storage_policy).name
         changed.append("storage_policy")
     if read_through is not None:

@@ -293,7 +293,7 @@ async def _take(
         )
     try:
         if not policy_named(placement.storage_policy).parity:  # nothing could repair it later
-            await store.segments.read_back(taken.stored, placement.storage_policy)
+            await taken.read_back()
     except BaseException:
         taken.close()
         raise

@@ -38,6 +38,11 @@ class Command(NounCommand):
         self.verb(
             "default-policy", self.default_policy, "Show or set the storage policy of new buckets."
         ).add_argument("policy", nargs="?", help="ec-K-M or rep-N; auto lets the store choose")
+        self.verb(
+            "consolidate",
+            self.consolidate,
+            "Convert a store in one directory to one drive and one copy, while it runs.",
+        )
         init = self.verb("init", self.init, "Make this host the first of a cluster.")
         init.add_argument("--tls", action="store_true", help="encrypt all traffic between hosts")
         init.add_argument(
@@ -176,6 +181,16 @@ class Command(NounCommand):
             if warning := system_disk.warning(Path(path)):
                 self.stderr.write(warning)
         return {"node": found.node, "drives": found.drives, "missing": found.missing}
+
+    def consolidate(self, options: Options) -> Answer:
+        from objstore_site.hosts import consolidation  # noqa: PLC0415
+
+        drive = consolidation.consolidate(self.stderr.write, actor=ACTOR)
+        return {
+            "drive": drive.pk,
+            "path": drive.path,
+            "policy": default_policy.describe()["policy"],
+        }
 
     def reclaim(self, options: Options) -> Answer:
         job = space.reclaim(actor=ACTOR)

@@ -17,6 +17,7 @@ from typing import Any
 from django.core.management.base import CommandParser
 from django.db import connection
 
+from buckets import extra_drives
 from buckets.default_policy import apply_setting
 from objstore_core.base.config import Config, config
 from objstore_core.base.namespace import JOINED_FILE
@@ -122,6 +123,8 @@ class Command(StoreCommand):
             _warn(home, lines)
             devices = register_nodes(current, address, paths, actor=ACTOR)
         apply_setting(actor=ACTOR)
+        if devices is not None and extra_drives.provide():
+            devices = register_nodes(current, address, paths, actor=ACTOR)
         shared_settings.synchronize(current, actor=ACTOR)
         if devices is not None:
             home.durability.write_text(

@@ -2,20 +2,25 @@
 
 import shutil
 from dataclasses import replace
+from unittest.mock import Mock
 
 import pytest
 from django.core.management.base import CommandError
+from django.db.models.functions import Now
 
-from buckets import control
+from buckets import control, extra_drives
+from buckets import default_policy as policy_service
 from objstore_core.base import notices
 from objstore_core.base.config import config, override
-from objstore_core.base.errors import ConfigurationError
+from objstore_core.base.errors import ConfigurationError, InvalidRequest, NodeUnreachable
 from objstore_core.jobs.models import JobFamily
 from objstore_core.tenants.models import Audit, Tenant
+from objstore_site.hosts.consolidation import consolidate
 from objstore_site.local.drives import remembered_drives
 from objstore_site.local.home import Home
-from storage_nodes.cluster import default_policy
-from storage_nodes.models import DefaultPolicy, Drive
+from storage_nodes.cluster import default_policy, expansion
+from storage_nodes.models import DefaultPolicy, Drive, Node
+from storage_nodes.node import one_drive
 from storage_nodes.policy import policy
 from tests.support.commands import run
 
@@ -182,3 +187,41 @@ def test_a_new_copy_leaves_the_originals_backups_alone_until_it_is_told(home):
     for name in paused:
         run("jobs", "resume", "--family", name)
     assert (notices.read(home), (home / notices.COPY_FILE).exists()) == ({}, False)
+
+
+@pytest.fixture
+def single(home, monkeypatch):
+    monkeypatch.setattr(extra_drives, "NOTICE_S", 0)
+    monkeypatch.setattr(expansion, "_ask", Mock(side_effect=NodeUnreachable()))
+    one_drive.mark(home)
+    prepare()
+
+
+def test_the_start_of_one_drive_says_what_it_lacks(single, home):
+    assert (registered(), default_policy.current()) == (["drive-1"], "rep-1")
+    assert "detected but not repaired" in Home(home).durability.read_text()
+    assert "--erasure-coding" in Home(home).durability.read_text()
+
+
+def test_one_drive_gets_directories_for_a_coded_default(single, django_capture_on_commit_callbacks):
+    with django_capture_on_commit_callbacks(execute=True):
+        policy_service.change("ec-2-1", actor="test")
+        assert registered() == ["drive-1"], "a dry run must leave nothing behind"
+    assert registered() == ["drive-1", "extra-1", "extra-2"]
+
+
+def test_a_coded_bucket_gets_its_directories_at_the_next_start_and_changes_no_default(single):
+    control.create(Tenant.objects.get().pk, "coded", region="us-east-1", storage_policy="ec-4-2")
+    prepare()
+    Node.objects.update(last_seen=Now())
+    policy_service.review()
+    assert (len(registered()), default_policy.current()) == (6, "rep-1")
+    with pytest.raises(InvalidRequest, match="bucket coded"):
+        consolidate(print, actor="test")
+
+
+def test_drives_outside_the_home_are_not_consolidated():
+    prepare("a", "b")
+    with pytest.raises(InvalidRequest, match="Only a single host"):
+        consolidate(print, actor="test")
+    assert default_policy.current() == "rep-2"

@@ -14,6 +14,7 @@ from uuid import UUID
 from django.db.models import Q
 
 from buckets import default_policy as service
+from buckets import extra_drives
 from buckets.models import Bucket
 from buckets.values import BucketView
 from objects.models import Upload
@@ -53,6 +54,7 @@ SELECT key, rank, storage_class, tiering ->> 'level', storage_policy,
 @handles(DEFAULT_POLICY)
 def default_policy(subject: str, cursor: Any, context: Context) -> Iterator[Step]:
     """The cursor is the state of the scan for data that would gain from being re-encoded."""
+    extra_drives.provide()
     service.review()
     drives = drives_in_service()
     for bucket_id in service.lagging_buckets():

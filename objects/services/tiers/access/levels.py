@@ -6,6 +6,7 @@ from typing import Any
 
 from django.db import transaction
 
+from buckets import extra_drives
 from buckets.access_levels import (
     ARCHIVE_INSTANT,
     DEFAULT_DAYS,
@@ -158,7 +159,7 @@ def _placed(
 def _require_drives(chosen: StoragePolicy) -> None:
     """A level that cannot be written would fail every upload of the class, or every move."""
     count = groups.size(groups.existing(chosen.group))
-    if 0 < count < chosen.copies_fast:
+    if not extra_drives.request(chosen) and 0 < count < chosen.copies_fast:
         raise InvalidArgument(
             f"{chosen.name} needs {counted(chosen.copies_fast, 'drive')} for a write, but the group"
             f" {chosen.group} has only {count}. Add drives first."

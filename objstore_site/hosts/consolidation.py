@@ -1,0 +1,180 @@
+"""`objstore cluster consolidate`: converts a running store in one directory to one drive.
+
+Each step records its result in the database and can be repeated. The other drives keep taking
+writes until no data needs them, because uploads under the former policy may still be in progress.
+"""
+
+from __future__ import annotations
+
+import shutil
+from collections.abc import Callable
+from pathlib import Path
+
+from django.db import transaction
+from django.db.models import QuerySet
+
+from buckets import default_policy
+from buckets.models import Bucket
+from objects.models import Upload
+from objstore_core.base.config import config
+from objstore_core.base.errors import InvalidRequest, OperationAborted
+from objstore_core.django_helpers import statements
+from objstore_core.jobs.catalogue import REENCODE
+from objstore_core.jobs.enqueue import enqueue
+from objstore_core.jobs.models import Job
+from objstore_core.jobs.progress_bar import wait_with_progress
+from objstore_features.backup.destinations.drives import ClusterDrives
+from objstore_site.hosts import membership
+from objstore_site.local.drives import remembered_drives
+from storage_nodes.cluster import draining, drives, holds, policy_record, space
+from storage_nodes.cluster.status_text import size_text
+from storage_nodes.maintenance import layouts
+from storage_nodes.models import Drive, Node
+from storage_nodes.node import added_drives, one_drive
+from storage_nodes.policy import DEFAULT_GROUP
+
+_POLICY = "rep-1"
+_PASSES = 3
+_AGAIN = "Run the command again"
+_CHOSEN = """
+SELECT what || ' ' || name FROM (
+    SELECT 'bucket' AS what, name, storage_policy FROM bucket WHERE follows_default IS NOT TRUE
+    UNION ALL SELECT 'storage class', name, storage_policy FROM storage_class
+    UNION ALL SELECT 'access level', name, storage_policy FROM access_level
+) chosen WHERE storage_policy NOT IN ('', %s) ORDER BY 1 LIMIT 10
+"""
+# Buckets with small objects first: they free the space that large ones need.
+_UNCONVERTED = """
+SELECT b.name, max(v.size) FROM version v JOIN bucket b ON b.id = v.bucket_id
+ WHERE v.storage_policy <> %s AND EXISTS (SELECT FROM extent WHERE version_id = v.id)
+ GROUP BY 1 ORDER BY 2
+"""
+# A killed compaction would hold its target for long. A running one gives up when it sees this.
+_END_REWRITES = """
+UPDATE segment SET lease_until = now()
+ WHERE state = 'writing' AND starts_with(owner, 'job ') AND storage_policy <> %s
+"""
+
+
+def consolidate(say: Callable[[str], None], *, actor: str) -> Drive:
+    """Returns the remaining drive. `InvalidRequest` if the store cannot be converted."""
+    home = config().home
+    kept = _check(home)
+    others = _in_use().exclude(pk=kept.pk)
+    if others.exists():
+        say("Rewriting all objects as one copy.")
+        _redirect_writes(kept, others, actor)
+        _rewrite(actor)
+        say("Moving the journal and the backups.")
+        for job in draining.start(others.all(), actor=actor):
+            wait_with_progress(job)
+        _move_backups()
+        with transaction.atomic():
+            for drive in others.all():
+                drives.remove(drive, actor=actor)
+    one_drive.mark(home)  # the runner now stops the other nodes
+    _delete_removed(home, kept)
+    return kept
+
+
+def _in_use() -> QuerySet[Drive]:
+    return Drive.objects.exclude(state=Drive.State.REMOVED).select_related("node")
+
+
+def _check(home: Path) -> Drive:
+    """The drive to keep."""
+    found = {Path(one.path).resolve(): one for one in _in_use()}
+    is_in_home = all(path.is_relative_to((home / "drives").resolve()) for path in found)
+    places = {(one.node.host, one.device, one.group) for one in found.values()}
+    if membership.read(home) or remembered_drives(home) or not is_in_home or len(places) > 1:
+        raise InvalidRequest(
+            f"Only a single host whose drives are all in {home / 'drives'}, on one disk and in one"
+            " group, can be consolidated."
+        )
+    kept = found.get(one_drive.drive_path(home).resolve())
+    if kept is None or (kept.state, kept.group) != (Drive.State.ACTIVE, DEFAULT_GROUP):
+        raise InvalidRequest(f"The drive {one_drive.drive_path(home)} must be in service.")
+    for one in found.values():
+        if one.state in (Drive.State.GONE, Drive.State.FENCED):
+            raise InvalidRequest(f"Drive {one.pk} is {one.state}. Remove or replace it first.")
+    if hold := holds.current():
+        raise InvalidRequest(f"{hold.problem} {hold.fix}")
+    if chosen := [name for (name,) in statements.rows(_CHOSEN, _POLICY)]:
+        raise InvalidRequest(
+            f"These have their own policy with redundancy: {', '.join(chosen)}. Change it first,"
+            " as in `objstore bucket set BUCKET --storage-policy default`."
+        )
+    return kept
+
+
+def _redirect_writes(kept: Drive, others: QuerySet[Drive], actor: str) -> None:
+    with transaction.atomic():
+        _require_space(kept)
+        default_policy.start_over(_POLICY, actor=actor)
+        drives.set_weight(kept, 1, actor=actor)
+        others.filter(weight__gt=0).update(weight=one_drive.EXTRA_WEIGHT)
+    in_service = policy_record.drives_in_service()
+    for bucket_id in default_policy.lagging_buckets():
+        default_policy.follow(bucket_id, in_service)
+
+
+def _require_space(kept: Drive) -> None:
+    """An object's old shards are freed only when all of it has been rewritten."""
+    largest = max((size for _, size in statements.rows(_UNCONVERTED, _POLICY)), default=0)
+    used = space.usage()
+    if largest > kept.free_bytes + used["garbage_bytes"] + used["trash_bytes"]:
+        raise InvalidRequest(
+            f"The largest object needs {size_text(largest)} of free space while it is rewritten."
+        )
+
+
+def _rewrite(actor: str) -> None:
+    for _ in range(_PASSES):
+        for name, _size in statements.rows(_UNCONVERTED, _POLICY):
+            with transaction.atomic():
+                enqueue(REENCODE, name)
+                job = Job.objects.get(family=REENCODE.name, key=name)
+            wait_with_progress(job)
+        _require_no_uploads()
+        statements.changed(_END_REWRITES, _POLICY)
+        wait_with_progress(space.reclaim(actor=actor))
+        is_asked_for = Bucket.objects.exclude(storage_policy=_POLICY).exists()
+        if not is_asked_for and not layouts.count(
+            "state <> 'dead' AND storage_policy <> %s", _POLICY
+        ):
+            return
+    raise OperationAborted(f"Data is still being written with redundancy. {_AGAIN} later.")
+
+
+def _require_no_uploads() -> None:
+    if upload := Upload.objects.filter(state="open").exclude(storage_policy=_POLICY).first():
+        bucket = Bucket.objects.get(pk=upload.bucket_id)
+        raise OperationAborted(
+            f"Multipart uploads such as {bucket.name}/{upload.key} still use the other drives."
+            f" {_AGAIN} when they are completed or aborted."
+        )
+
+
+def _move_backups() -> None:
+    with ClusterDrives() as backups:
+        names = backups.names()
+        backups.replicate(lambda: None)
+        for name in names:
+            backups.get(name)  # verifies each copy, and drops a damaged one
+        if backups.unreachable or backups.replicate(lambda: None):
+            raise OperationAborted(f"Not all backups could be copied. {_AGAIN}.")
+
+
+def _delete_removed(home: Path, kept: Drive) -> None:
+    """Only drives that were drained: any other may have data that exists nowhere else."""
+    drained = Drive.objects.filter(state=Drive.State.REMOVED).exclude(drained_at=None)
+    in_use = {Path(one.path).resolve() for one in _in_use()}
+    for path in {Path(one.path).resolve() for one in drained} - in_use:
+        if path.is_relative_to((home / "drives").resolve()) and path.exists():
+            shutil.rmtree(path)
+            if not any(path.parent.iterdir()):
+                path.parent.rmdir()
+    for state in home.glob("nodes/*/"):
+        if paths := added_drives.read(state):
+            added_drives.replace(state, [one for one in paths if one.resolve() in in_use])
+    Node.objects.exclude(pk=kept.node_id).update(state=Node.State.DOWN)
