@@ -126,11 +126,15 @@ async def _prepare(warehouse: Warehouse, kind: Kind, wanted: Commit) -> tuple[Lo
     arguments: list[object] = [base, location, requirements, updates]
     metadata = await _compute(_FORMATS[kind].update, *arguments)
     # The repair reads many files, so it waits for a commit that is valid.
-    if kind == "table" and not entry.is_sound and (sound := await mending.repaired(files, base)):
-        metadata = await _compute(table_metadata.update, *arguments, sound)
+    if kind == "table" and not entry.is_sound:
+        repaired, is_complete = await mending.examine(files, base)
+        entry = replace(entry, is_sound=is_complete)
+        if repaired is not None:
+            metadata = await _compute(table_metadata.update, *arguments, repaired)
     if metadata == base:
         return Loaded(warehouse, name, entry, metadata), []
-    written = await _write(warehouse, await locations.place(warehouse, entry, metadata), metadata)
+    placed = await locations.place(warehouse, entry, metadata, base)
+    written = await _write(warehouse, placed, metadata)
     warehouse.removed.append(entry)
     unused = _unused_metadata(warehouse.bucket.name, base, metadata)
     in_use = {one.metadata for one in warehouse.state.entries} if unused else set()
@@ -173,7 +177,8 @@ async def _write(warehouse: Warehouse, entry: Entry, metadata: Json) -> Entry:
         folder = names.prefix_of(warehouse.bucket.name, path)
     number = int(previous[1]) + 1 if previous else 0
     key = f"{folder}{number:05d}-{uuid4()}.metadata.json"
-    entry = replace(entry, metadata=key, is_sound=entry.kind == "table")
+    is_new_table = entry.kind == "table" and not entry.metadata
+    entry = replace(entry, metadata=key, is_sound=entry.is_sound or is_new_table)
     await warehouse.files(entry).write_metadata(entry.metadata, metadata)
     warehouse.written.append(entry)
     _add(warehouse, entry)

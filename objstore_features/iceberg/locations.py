@@ -3,6 +3,7 @@
 from __future__ import annotations
 
 import re
+from contextlib import suppress
 from uuid import uuid4
 
 from msgspec.structs import replace
@@ -11,7 +12,7 @@ from objects.access.evaluator import evaluate
 from objects.engine.paging import after_prefix
 from objstore_core.base.db.pools import LISTING
 from objstore_core.base.errors import AccessDenied, InvalidArgument
-from objstore_features.iceberg import names, staging
+from objstore_features.iceberg import names, replacing, staging
 from objstore_features.iceberg.files import Json
 from objstore_features.iceberg.names import Name
 from objstore_features.iceberg.state import Entry
@@ -54,21 +55,26 @@ def of_namespace(warehouse: Warehouse, name: Name) -> str:
     return chosen or names.uri(warehouse.bucket.name, _home(warehouse, name))
 
 
-async def place(warehouse: Warehouse, entry: Entry, metadata: Json) -> Entry:
-    """The entry at the metadata's location, if the caller may put it there."""
+async def place(
+    warehouse: Warehouse, entry: Entry, metadata: Json, base: Json | None = None
+) -> Entry:
+    """The entry at the metadata's location, if the caller may put it there.
+
+    `base` is the metadata before a commit.
+    """
     bucket = warehouse.bucket.name
     prefix = names.prefix_of(bucket, metadata["location"])
     if len(prefix.encode()) > names.MAX_LOCATION_BYTES:
         raise InvalidArgument(f"A location has at most {names.MAX_LOCATION_BYTES} bytes.")
-    named = property_paths(metadata)
-    for part, path in _FILE_LISTS.items():
-        for one in metadata.get(part, ()):
-            named += [one[path]] if path in one else one["manifests"]
+    named = _named_paths(metadata)
     used = [names.prefix_of(bucket, location) for location in named]
     if entry.owner or not entry.prefixes:
         entry = replace(entry, owner=metadata.get(f"{entry.kind}-uuid", "").lower())
     if prefix not in entry.prefixes:
         is_exclusive = await _claim(warehouse, entry, prefix)
+        if base and not is_exclusive:
+            folders = file_folders(bucket, metadata, prefix)
+            is_exclusive = await replacing.accounts_for(warehouse, base, metadata, folders)
         entry = replace(entry, is_exclusive=entry.is_exclusive and is_exclusive)
     if entry.prefixes[:1] != (prefix,):
         former = await _still_needed(warehouse, entry, metadata, used) if entry.prefixes else []
@@ -79,10 +85,13 @@ async def place(warehouse: Warehouse, entry: Entry, metadata: Json) -> Entry:
     return entry
 
 
-def property_paths(metadata: Json) -> list[str]:
-    """The URIs to which properties send new files."""
-    properties = metadata.get("properties") or {}
-    return [properties[name] for name in _PATH_PROPERTIES if name in properties]
+def file_folders(bucket: str, metadata: Json, prefix: str) -> tuple[str, ...]:
+    """The prefixes to which engines write for a table in the location `prefix`."""
+    folders = [f"{prefix}data/", f"{prefix}metadata/"]
+    for path in _property_paths(metadata):
+        with suppress(InvalidArgument):
+            folders.append(names.prefix_of(bucket, path))
+    return tuple(folders)
 
 
 def require_own(warehouse: Warehouse, prefix: str) -> None:
@@ -107,6 +116,19 @@ def is_shared(warehouse: Warehouse, prefix: str, entry: Entry | None = None) -> 
     own = entry and entry.identity
     others = [one for one in warehouse.state.entries if one.identity != own] + warehouse.added
     return names.overlaps(prefix, (other for one in others for other in one.prefixes))
+
+
+def _property_paths(metadata: Json) -> list[str]:
+    properties = metadata.get("properties") or {}
+    return [properties[name] for name in _PATH_PROPERTIES if name in properties]
+
+
+def _named_paths(metadata: Json) -> list[str]:
+    named = _property_paths(metadata)
+    for part, path in _FILE_LISTS.items():
+        for one in metadata.get(part, ()):
+            named += [one[path]] if path in one else one.get("manifests", [])
+    return named
 
 
 async def _claim(warehouse: Warehouse, entry: Entry, prefix: str) -> bool:

@@ -7,7 +7,7 @@ import logging
 
 import orjson
 
-from objstore_core.base.errors import InvalidArgument
+from objstore_core.base.errors import InvalidArgument, StoreError
 from objstore_core.base.io import progress
 from objstore_features.iceberg import names, table_metadata
 from objstore_features.iceberg.files import Files, Json
@@ -21,11 +21,21 @@ MAX_FILES = 500
 MAX_BYTES = 128 << 20
 
 
-async def repaired(files: Files, stored: Json) -> Json | None:
-    """The table as it should be. None if it is sound, or is not valid metadata at all."""
-    table = await asyncio.to_thread(_normalize, stored)
-    if table is None:
-        return None
+async def examine(files: Files, stored: Json) -> tuple[Json | None, bool]:
+    """The table as it should be, unless it is sound, and whether that could be established.
+
+    An old file on a failed drive or tier must not stop commits, so the next one tries again.
+    """
+    try:
+        return await _repaired(files, stored), True
+    except StoreError as error:
+        details = {"location": stored["location"], "why": error.message}
+        log.warning("The history of an Iceberg table could not be checked", extra=details)
+        return None, False
+
+
+async def _repaired(files: Files, stored: Json) -> Json | None:
+    table = await asyncio.to_thread(table_metadata.normalize, stored)
     before, repair = orjson.dumps(table), Repair(table)
     unread, left_bytes = list(table["metadata-log"]), MAX_BYTES
     for _ in range(MAX_FILES):

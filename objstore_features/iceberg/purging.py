@@ -3,13 +3,12 @@
 from __future__ import annotations
 
 import logging
-from contextlib import suppress
 from uuid import UUID
 
 from objects.engine.paging import after_prefix
 from objstore_core.base.db.pools import LISTING
-from objstore_core.base.errors import InvalidArgument, InvalidRequest
-from objstore_features.iceberg import locations, names, staging
+from objstore_core.base.errors import InvalidRequest
+from objstore_features.iceberg import locations, staging
 from objstore_features.iceberg.files import Files, Json
 from objstore_features.iceberg.state import Entry
 from objstore_features.iceberg.warehouse import Warehouse
@@ -35,7 +34,7 @@ async def empty(warehouse: Warehouse, entry: Entry, metadata: Json, prefix: str)
     store, bucket = warehouse.store, warehouse.bucket
     files, after, kept = warehouse.files(entry), "", 0
     since = None if entry.owner else await _first_metadata(warehouse, files, metadata, prefix)
-    folders = _folders(bucket.name, metadata, prefix)
+    folders = locations.file_folders(bucket.name, metadata, prefix)
     while keys := await files.keys(prefix, after):
         warehouse = await Warehouse.open(store, warehouse.who, bucket.name)
         if locations.is_shared(warehouse, prefix) or staging.overlapping(warehouse, prefix):
@@ -61,11 +60,3 @@ async def _first_metadata(
         if found and found.get("table-uuid") == metadata.get("table-uuid"):
             return time, version
     return None
-
-
-def _folders(bucket: str, metadata: Json, prefix: str) -> tuple[str, ...]:
-    folders = [f"{prefix}data/", f"{prefix}metadata/"]
-    for path in locations.property_paths(metadata):
-        with suppress(InvalidArgument):
-            folders.append(names.prefix_of(bucket, path))
-    return tuple(folders)

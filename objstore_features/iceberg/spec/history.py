@@ -25,10 +25,13 @@ def after_last_gap(log: list[Json], id_name: str, existing: Container[int]) -> l
 
 def order_times(table: Json, tolerance_ms: int = 0) -> None:
     """Raise each time that is before that of an earlier change by more than the tolerance."""
+    newest = 0
     for name in LOGS:
         latest = 0
-        times = [(entry, "timestamp-ms") for entry in table.get(name) or ()]
-        for holder, key in (*times, (table, "last-updated-ms")):
-            if holder[key] < latest - tolerance_ms:
-                holder[key] = latest
-            latest = max(latest, holder[key])
+        for entry in table.get(name) or ():
+            if entry["timestamp-ms"] < latest - tolerance_ms:
+                entry["timestamp-ms"] = latest
+            latest = max(latest, entry["timestamp-ms"])
+        newest = max(newest, latest)
+    if table["last-updated-ms"] < newest - tolerance_ms:
+        table["last-updated-ms"] = newest

@@ -14,7 +14,8 @@ from objstore_features.iceberg.spec.shapes import Json
 
 FIRST_PARTITION_ID = 1000
 _KNOWN = re.compile(r"identity|year|month|day|hour|(?:bucket|truncate)\[(-?\d+)\]")
-_NO_SOURCES = {"struct", "list", "map", "variant", "geometry", "geography"}
+_NOT_PRIMITIVE = {"struct", "list", "map", "variant"}
+_NO_SOURCES = {*_NOT_PRIMITIVE, "geometry", "geography"}
 
 
 def parse_spec(given: Json, earlier: Iterable[Json], last_id: int) -> Json:
@@ -23,9 +24,8 @@ def parse_spec(given: Json, earlier: Iterable[Json], last_id: int) -> Json:
     fields = [shapes.PartitionField.check(one) for one in shapes.get(given, "fields", list)]
     last_id = max([last_id, *(one.get("field-id", 0) for one in fields)])
     for field in fields:
-        last_id = max(
-            last_id, field.setdefault("field-id", known.get(_meaning(field), last_id + 1))
-        )
+        field.setdefault("field-id", known.get(_meaning(field), last_id + 1))
+        last_id = max(last_id, field["field-id"])
     for key in ("name", "field-id"):
         if len({one[key] for one in fields}) < len(fields):
             raise ValueError(f"two partition fields have the same {key}")
@@ -74,9 +74,8 @@ def admit(layout: Json, format_version: int) -> None:
 def check(layout: Json, schema: Json) -> None:
     """Raise unless rows of this schema can be partitioned or sorted so."""
     by_id = {one.id: one for one in schemas.columns(schema)}
-    by_name = {one.name: number for number, one in by_id.items()}
     for field in layout["fields"]:
-        if field["transform"] == "void":
+        if field["transform"] == "void" and "field-id" in field:
             continue
         for number in _sources(field):
             if number not in by_id:
@@ -85,13 +84,20 @@ def check(layout: Json, schema: Json) -> None:
             is_ambiguous = "field-id" in field and column.is_repeated
             if is_ambiguous or not _can_transform(transform, column):
                 raise ValueError(f"the transform {transform} cannot be applied to {column.name}")
-        if field.get("name") in by_name and by_name[field["name"]] not in _sources(field):
-            raise ValueError(f"the partition field {field['name']} has the name of another column")
+
+
+def check_names(specs: Iterable[Json], schema: Json) -> None:
+    """Java cannot load a table if even a former partition field has another column's name."""
+    by_name = {one.name: one.id for one in schemas.columns(schema)}
+    for field in (one for spec in specs for one in spec["fields"]):
+        name, sources = field["name"], _sources(field)
+        if by_name.get(name) not in (None, *sources) and sources[0] in by_name.values():
+            raise ValueError(f"the partition field {name} has the name of another column")
 
 
 def _can_transform(transform: str, column: schemas.Column) -> bool:
     if not (known := _KNOWN.fullmatch(transform.lower())):
-        return isinstance(column.type, str)
+        return family(column.type) not in _NOT_PRIMITIVE
     if family(column.type) in _NO_SOURCES or not 0 < int(known[1] or 1) < 2**31:
         return False
     source = NestedField(1, "source", column.type.lower().replace(" ", "")).field_type

@@ -22,6 +22,7 @@ class Repair:
     def __init__(self, table: Json) -> None:
         self._table = table
         self._snapshots = {one["snapshot-id"]: one for one in table["snapshots"]}
+        self._places = {_entry(one): place for place, one in enumerate(table["snapshot-log"], 1)}
         self._later: Json | None = table
         self._never_current: set[LogEntry] = set()
         # For the entry of each expired snapshot, the place in today's log of the entry before it.
@@ -55,14 +56,12 @@ class Repair:
         self._table |= shapes.without(earlier, *shapes.Table.__struct_encode_fields__, *self._table)
         for old in earlier["snapshots"]:
             if snapshot := self._snapshots.get(old["snapshot-id"]):
-                lost = shapes.without(old, "manifests", "sequence-number", *snapshot)
-                snapshot |= {key: value for key, value in lost.items() if value is not None}
+                snapshot |= shapes.without(old, "manifests", "sequence-number", *snapshot)
 
     def _find_gaps(self, earlier: Json) -> None:
-        places = {_entry(one): place for place, one in enumerate(self._table["snapshot-log"], 1)}
         place = 0
         for entry in map(_entry, earlier["snapshot-log"]):
-            place = places.get(entry, place)
+            place = self._places.get(entry, place)
             if entry[0] not in self._snapshots:
                 self._gaps[entry] = max(place, self._gaps.get(entry, 0))
 

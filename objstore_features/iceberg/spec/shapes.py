@@ -73,11 +73,19 @@ class Snapshot(Shape):
     manifests: list[str] | None = None
     parent_snapshot_id: Long | None = None
     sequence_number: Count | None = None
-    summary: dict[str, str] | None = None
+    summary: Json | None = None
     schema_id: Id | None = None
     first_row_id: Count | None = None
     added_rows: Count | None = None
     key_id: str | None = None
+
+    @classmethod
+    def check(cls, document: Any) -> Json:
+        """The values of the summary become text, as Java needs them."""
+        snapshot = super().check(document)
+        if "summary" in snapshot:
+            snapshot["summary"] = properties(snapshot, "summary")
+        return snapshot
 
 
 class Ref(Shape):

@@ -38,6 +38,8 @@ class TableUpdates:
         if table[_ORDER] == 0 and 0 not in self._orders.ids:
             self._orders.add_as({"fields": []}, 0)
         layouts.check(spec, schema)
+        if any(one["action"] in ("add-spec", "set-current-schema") for one in self._updates):
+            layouts.check_names(self._specs.members, schema)
         layouts.check(self._orders.find(table[_ORDER]), schema)
         if table["format-version"] == 1:
             table |= {"schema": schema, "partition-spec": spec["fields"]}

@@ -95,7 +95,7 @@ class CatalogOrder:
         """Whether a pass over the bucket may still find files that the destination lacks."""
         link = self._link
         passes = Q(family=REPLICATION_CATCH_UP.name, subject=str(link.id))
-        passes &= Q(state=LEASED) | Q(cursor__isnull=False)
+        passes &= Q(state=LEASED) | Q(cursor__0__isnull=False)
         for mode in REPAIR_MODES:
             passes |= Q(family=REPLICATION_VERIFY.name, subject__startswith=f"{link.id}:{mode}")
         return (

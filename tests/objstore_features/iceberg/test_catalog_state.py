@@ -11,7 +11,8 @@ from pyiceberg.exceptions import NamespaceAlreadyExistsError
 from objects.access.requester import Requester
 from objects.values.client import ClientInfo
 from objstore_features.iceberg import namespaces, storage, warehouse
-from objstore_features.iceberg.state import Entry, State
+from objstore_features.iceberg.spec.history import now_ms
+from objstore_features.iceberg.state import MAX_RESERVATIONS, MAX_RESERVATIONS_OF_NAME, Entry, State
 
 GOLDEN = Path(__file__).parents[2] / "golden" / "iceberg-catalog-1.json"
 
@@ -22,6 +23,30 @@ def test_version_1_is_read_and_written_unchanged():
     assert state.namespaces == {("sales",): {"owner": "finance"}}
     assert [name[1] for name in state.relations] == ["big", "orders", "orders_conflict_2000"]
     assert json.loads(gzip.decompress(state.dumps())) == json.loads(GOLDEN.read_text())
+
+
+def test_version_1_1_is_read_and_written_unchanged():
+    text = GOLDEN.with_name("iceberg-catalog-1.1.json").read_bytes()
+    state = State.loads(gzip.compress(text))
+
+    assert (list(state.relations), state.staged[0].is_staged) == ([("sales", "orders")], True)
+    assert json.loads(gzip.decompress(state.dumps())) == json.loads(text)
+    assert state.changed("w", now_ms(), [], []).staged == []  # it has expired
+
+
+def test_abandoned_reservations_never_fill_the_catalog_and_merge_like_entries():
+    def stage(state, writer, *names):
+        added = [Entry("table", ("n", name), owner="uuid") for name in names]
+        return state.changed(writer, now_ms(), [], added)
+
+    state = stage(State(), "a", "slow")
+    for _ in range(50):
+        state = stage(state, "a", "retried")
+    assert (len(state.reservations()), state.entries) == (1 + MAX_RESERVATIONS_OF_NAME, [])
+    assert len(stage(state, "a", *map(str, range(2000))).reservations()) == MAX_RESERVATIONS
+
+    merged = stage(state, "b", "new").merged(state.changed("a", 0, state.reservations(), []))
+    assert [one.name for one in merged.reservations()] == [("n", "new")]
 
 
 @pytest.mark.parametrize("seed", range(20))
