@@ -43,13 +43,16 @@ LOADED_FIRST = (
     "objstore_site.hosts.membership",
     "objstore_site.processes.usable",
     "objstore_core.django_helpers.commands",
-    "storage_nodes.cluster.inventory",
+    "objstore_features.events.targets",
+    "objstore_site.startup.copies",
 )
 _SERVERS = (
     "workers.runtime.dispatcher",
     "storage_nodes.node.daemon",
     "objstore_site.processes.gateway",
+    "objstore_site.processes.readiness",
     "objstore_site.processes.safety",
+    "objstore_site.processes.worker_pools",
     "objstore_site.s3_asgi",
     "awscrt.checksums",
 )

@@ -75,6 +75,7 @@ TUNING = {
     "jit": "off",  # our statements take microseconds; compiling them takes milliseconds
     "autovacuum_naptime": "15s",
     "autovacuum_vacuum_cost_limit": "1000",
+    "max_pred_locks_per_transaction": "10",  # saves memory; nothing is serializable
     "max_worker_processes": "4",
     "max_logical_replication_workers": "0",  # saves the launcher's process
     "max_parallel_workers_per_gather": "0",

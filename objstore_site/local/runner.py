@@ -148,6 +148,8 @@ class Runner:
             self._join_cluster(self.cluster)
         self.plan = plan = Plan(self.config, home, self.servers.addresses())
         plan.fork_server.begin()  # it loads meanwhile
+        if is_first_start:  # initdb leaves time for more
+            plan.fork_server.load_servers(with_celery=False)
         self._preparation = preparation = Preparation(
             config=self.config,
             plan=plan,

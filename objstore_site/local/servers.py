@@ -21,6 +21,7 @@ from objstore_site.local.postgres import (
 from objstore_site.local.redis import EmbeddedRedis
 from objstore_site.processes.connections import connections_needed
 from objstore_site.running import Servers
+from storage_nodes.node import one_drive
 from storage_nodes.node.keyfile import load
 
 # Room for an operator's commands beside what the store opens.
@@ -29,6 +30,8 @@ SPARE_CONNECTIONS = 30
 CELL_CONNECTIONS = 30
 # The first host of a cluster has room for so many hosts of its own size.
 SHARED_BY_HOSTS = 6
+# These buffers are always resident, and each commit empties them.
+_ONE_DRIVE = {"wal_buffers": "2MB"}
 
 
 def max_connections(config: Config) -> int:
@@ -74,6 +77,7 @@ class LocalServers:
                 "max_connections": str(max_connections(config)),
                 **memory_settings(config.database.shared_buffers),
                 **_wal_settings(home.database),
+                **(_ONE_DRIVE if one_drive.is_marked(home.path) else {}),
             },
             shared=host,
             pem=pem,

@@ -3,7 +3,9 @@
 from __future__ import annotations
 
 import secrets
+from concurrent.futures import Future, ThreadPoolExecutor
 
+from django.contrib.auth.hashers import make_password
 from django.contrib.auth.models import User
 from django.core.management.base import CommandError
 
@@ -17,6 +19,16 @@ from objstore_site.local.home import Home
 
 ACTOR = "make run"
 ADMIN = "admin"
+
+_hashes: dict[str, Future[str]] = {}
+
+
+def hash_ahead(current: Config) -> None:
+    """Hash a given password on another core, while a first start creates the schema."""
+    if (password := current.cluster.admin_password) and not Home(current.home).credentials.exists():
+        thread = ThreadPoolExecutor(1)
+        _hashes[password] = thread.submit(make_password, password)
+        thread.shutdown(wait=False)
 
 
 def complete(current: Config, known: dict[str, str], access_key: str, secret_key: str) -> None:
@@ -122,6 +134,7 @@ def _admin(current: Config, known: dict[str, str], name: str) -> tuple[str, str]
         return "", ""  # an operator has put another in its place
     password = given or told or secrets.token_urlsafe(12)
     user = user or User(username=name, is_staff=True, is_superuser=True)
-    user.set_password(password)
+    hashing = _hashes.pop(password, None)
+    user.password = hashing.result() if hashing else make_password(password)
     user.save()
     return password, user.password

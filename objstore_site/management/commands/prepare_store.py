@@ -99,6 +99,7 @@ class Command(StoreCommand):
             _warn(home, host.take_in_new_disks(current, actor=ACTOR))
             host.save(current)
         else:
+            first_credentials.hash_ahead(current)
             schema.migrate()
             if stage is Stage.COMPARE:
                 connection.ensure_connection()
