@@ -38,6 +38,7 @@ nav:
       - durability.md
       - idle.md
       - how-to/small-host.md
+      - how-to/one-disk.md
       - apply.md
       - how-to/cluster.md
       - how-to/high-availability.md

@@ -8,6 +8,7 @@ from __future__ import annotations
 
 import shutil
 from collections.abc import Callable
+from contextlib import closing
 from pathlib import Path
 
 from django.db import transaction
@@ -156,7 +157,7 @@ def _require_no_uploads() -> None:
 
 
 def _move_backups() -> None:
-    with ClusterDrives() as backups:
+    with closing(ClusterDrives()) as backups:
         names = backups.names()
         backups.replicate(lambda: None)
         for name in names:

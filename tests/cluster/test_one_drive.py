@@ -6,7 +6,7 @@ import subprocess
 from pathlib import Path
 
 import pytest
-from botocore.exceptions import ClientError
+from botocore.exceptions import ClientError, ResponseStreamingError
 
 from tests.support.accounts import client_for
 from tests.support.directories import store_directory
@@ -49,6 +49,7 @@ def test_deletes_make_room_for_the_next_write_and_spare_a_read_in_progress(store
     if subprocess.run(["mount", "-ttmpfs", "-osize=500m", "x", store.home], check=False).returncode:
         pytest.skip("It needs the right to mount a volume.")
     store.configure("OBJSTORE_JOBS_GRACE_S", "600")
+    store.configure("OBJSTORE_NODES_RESERVE_BYTES", "100MiB")
     s3, body = start(store), os.urandom(80 << 20)
 
     def fill():
@@ -96,7 +97,7 @@ def test_damage_is_reported_and_a_second_disk_brings_a_second_copy(store):
         shard.write(bytes(100))
     store.manage("drive", "scrub", "1", "--wait")
     assert "1 segment" in store.command("status").stdout
-    with pytest.raises(ClientError):
+    with pytest.raises((ClientError, ResponseStreamingError)):
         read(s3, ["damaged"])
     s3.delete_object(Bucket="files", Key="damaged")
 

@@ -21,6 +21,7 @@ from objstore_core.django_helpers import statements
 from objstore_core.jobs.catalogue import COLLECT, COMPACT, ENCODE, JOURNAL, Family
 from objstore_core.jobs.enqueue import enqueue
 from objstore_core.jobs.step import NotYet, Step
+from storage_nodes.cluster import database_disks
 from storage_nodes.cluster.shortage import SHORT_SEGMENTS
 from storage_nodes.maintenance import layouts
 from storage_nodes.models import Drive
@@ -149,6 +150,7 @@ class _Round:
         statements.changed(_END_GRACE, ids)
         list(collect.trash_due(self.here, self.context))
         _purge_short_drives(self.here)
+        database_disks.Watcher().keep()  # it may share the disk, and refuse writes too
         self.has_progressed |= bool(statements.one(_TRASHED_DATA, ids, self.job_began))
 
 
