@@ -18,7 +18,10 @@ TEST_RETRY_S = 900.0
 # The cursor of a `backup_wal` round that found only the store's own heartbeats.
 IDLE = "idle"
 _MAY_WAL_WAIT = """
-SELECT NOT store_active_since(b.archived) AND pg_current_wal_lsn() - '0/0' - b.archived_lsn < least(
+SELECT b.archived BETWEEN pg_postmaster_start_time() AND clock_timestamp()
+   AND NOT journal_is_behind()
+   AND NOT EXISTS (SELECT FROM journal_state WHERE greatest(copied, snapshot_at) >= b.archived)
+   AND pg_current_wal_lsn() - '0/0' - b.archived_lsn < least(
            1 << 30, nullif(pg_size_bytes(current_setting('max_slot_wal_keep_size')), -1) / 2)
   FROM backup_state b WHERE b.chain <> '' AND b.wal_error = '' AND b.destination = 'drives'
 """

@@ -50,7 +50,7 @@ def test_a_store_starts_like_minio():
         # Only now, because the test's log goes to the home, which must be empty at the start.
         terminal.store.home = terminal.directory / "srv" / "data"
         terminal.store.wait_until_ready()
-        terminal.run(check)
+        terminal.run(check, *examples("how-to/one-disk.md"))
 
 
 def test_a_store_serves_https():

@@ -36,6 +36,8 @@ log = logging.getLogger(__name__)
 # Each thread has a database connection, so a burst of short jobs shares one thread.
 GROW_AFTER_S = 0.25
 THREAD_IDLE_S = 12.0
+# It starts within a fraction of a second, so it need not stay as long as other processes.
+MAX_IDLE_S = 15.0
 _POLL_S, _RETRY_S = 5.0, 1.0
 
 _NEXT_OF_EACH_TYPE = """
@@ -115,7 +117,7 @@ class Worker:
 
 
 def serve(limits: Mapping[str, int]) -> None:
-    """Run jobs until a signal arrives or the worker has been idle for `OBJSTORE_IDLE_S`."""
+    """Run jobs until a signal arrives or the worker is idle."""
     woken, wake = socket.socketpair()
     wake.setblocking(False)
     stopping.detach()
@@ -123,7 +125,7 @@ def serve(limits: Mapping[str, int]) -> None:
     for number in (signal.SIGTERM, signal.SIGINT):
         signal.signal(number, lambda *_: stopping.request())
     worker = Worker(limits, lambda: wake.send(b"!"))
-    idle = activation.IdleTimer(config().cluster.idle_s)
+    idle = activation.IdleTimer(min(config().cluster.idle_s, MAX_IDLE_S))
     while not stopping.is_requested():
         try:
             wait_s = GROW_AFTER_S if worker.start_jobs() else _POLL_S

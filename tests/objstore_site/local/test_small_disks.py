@@ -16,7 +16,9 @@ GIB = 1 << 30
 @pytest.mark.parametrize(
     ("given", "size", "expected"),
     [
-        ("", GIB, GIB // 5),
+        ("", GIB // 2, GIB // 10),
+        ("", 2 * GIB, GIB // 8),
+        ("", 4 * GIB, GIB // 2),
         ("", 20 * GIB, 2 * GIB),
         ("", 100 * GIB, 5 * GIB),
         ("2GiB", GIB, 2 * GIB),

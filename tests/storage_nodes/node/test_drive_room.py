@@ -77,12 +77,13 @@ def test_changes_are_journaled_into_half_of_the_reserve(tmp_path: Path, disk: Te
     on_disk.close()
 
 
-def test_what_frees_room_elsewhere_takes_a_quarter_of_the_reserve(
-    tmp_path: Path, disk: TestDisk
+@pytest.mark.parametrize(("reserve", "kept"), [(2048 << 20, 1536 << 20), (128 << 20, 72 << 20)])
+def test_what_frees_room_elsewhere_takes_part_of_the_reserve(
+    tmp_path: Path, disk: TestDisk, reserve: int, kept: int
 ) -> None:
-    limits = DriveLimits(reserve_fraction=0, reserve_bytes=2000, trash_s=1e9, trash_fraction=1)
+    limits = DriveLimits(reserve_fraction=0, reserve_bytes=reserve, trash_s=1e9, trash_fraction=1)
     on_disk = DriveOnDisk(tmp_path, limits=limits, disk=disk)
-    disk.told_room = (1 << 40, 1900)
+    disk.told_room = (1 << 40, kept + 400)
 
     file = on_disk.drive.create(NAME, "moved", 400, b"")
     on_disk.drive.write(file, 0, [b"bytes"], sync=True)
