@@ -3,13 +3,17 @@
 #   docker run IMAGE server /data
 FROM python:3.12-slim AS build
 WORKDIR /opt/objstore
+# For the C extension. The official base image has Python's headers; one with Debian's Python needs them installed.
+RUN apt-get update && apt-get install --yes --no-install-recommends gcc libc6-dev \
+    $(test -e /usr/local/bin/python3-config || echo libpython3-dev)
 RUN python -m venv .venv
 COPY . /src
-# --build-arg EXTRAS= leaves out the optional libraries, above all llvmlite (180 MB) and pyarrow (170 MB).
-ARG EXTRAS=[fast-md5,parquet,iceberg,sftp]
+# --build-arg EXTRAS= leaves out the optional libraries, above all pyarrow (170 MB).
+ARG EXTRAS=[parquet,iceberg,sftp]
 # py-rattler fetches PostgreSQL, Redis and MinIO's client from conda-forge, and is not needed afterwards.
 RUN .venv/bin/pip install --no-cache-dir --prefer-binary \
     -c /src/requirements/base.txt -c /src/requirements/test.txt "/src$EXTRAS" \
+ && .venv/bin/python -c 'import objstore_core.base.native._native' \
  && .venv/bin/python -m objstore_site.local.fetch \
  && .venv/bin/python -m objstore_site.local.fetch /opt/objstore/.venv/mc minio-client \
  && .venv/bin/pip uninstall --yes py-rattler

@@ -5,6 +5,7 @@ VENV := .venv
 PYTHON := $(VENV)/bin/python
 STAMP := $(VENV)/.installed
 ALIASES := $(VENV)/.installed-aliases
+NATIVE := objstore_core/base/native/_native.abi3.so
 ZENSICAL := $(VENV)/docs/bin/python -m zensical
 FIND_PYTHON = bash requirements/interpreter.sh
 # Tests start hundreds of processes; under PYTHONDONTWRITEBYTECODE each would compile the source again.
@@ -26,7 +27,7 @@ COVERAGE := $(PYTHON) -m coverage
 help: ## List these commands
 	@awk 'BEGIN {FS = ":.*## "} /^[a-z-]+:.*## / {printf "  make %-14s %s\n", $$1, $$2}' $(MAKEFILE_LIST)
 
-venv: $(STAMP) $(ALIASES) ## Create .venv with the dependencies for running and testing
+venv: $(STAMP) $(ALIASES) $(NATIVE) ## Create .venv with the dependencies for running and testing
 
 $(STAMP): requirements/base.txt requirements/test.txt
 	@python="$$($(FIND_PYTHON))"; \
@@ -42,6 +43,12 @@ $(STAMP): requirements/base.txt requirements/test.txt
 $(ALIASES): objstore_aliases.py requirements/objstore_aliases.pth $(STAMP)
 	@cp $(filter-out $(STAMP),$^) "$$($(PYTHON) -c 'import sysconfig; print(sysconfig.get_path("purelib"))')"
 	@touch $@
+
+# Renamed into place, because a running store may have the old file mapped.
+$(NATIVE): $(wildcard $(dir $(NATIVE))*.[ch]) | $(STAMP)
+	@$(CC) -O2 -Wall -Wextra -shared -fPIC -fvisibility=hidden $(filter %.c,$^) -o $@.new \
+		-I"$$($(PYTHON) -c 'import sysconfig; print(sysconfig.get_path("include"))')" && mv $@.new $@ \
+		|| echo "The optional C extension was not built (Debian: apt install gcc python3-dev). Large transfers will be slower." >&2
 
 venv-dev: venv $(VENV)/.installed-dev
 
@@ -126,7 +133,7 @@ docs-serve: $(VENV)/docs/.installed ## Serve the manual at http://127.0.0.1:8000
 	$(PYTHON) docs/theme/stage.py
 	$(ZENSICAL) serve $(ARGS)
 
-bench: venv ## Compare with MinIO, SeaweedFS and Garage; ARGS=--full adds memory, sustained writes and listings
+bench: venv-test ## Compare with MinIO, SeaweedFS and Garage; ARGS=--full adds memory, sustained writes and listings
 	$(PYTHON) -m benchmarks $(ARGS)
 
 chaos: venv ## Run the long fault-injection tests: kills, lost drives, power cuts, bit rot
@@ -171,5 +178,5 @@ lock: ## Resolve requirements/*.in afresh and pin the result
 	@bash requirements/lock.sh "$$($(FIND_PYTHON))"
 
 clean: ## Remove caches and .venv (never the store's data)
-	rm -rf $(VENV) build dist .cache *.egg-info .pytest_cache .mypy_cache .ruff_cache .import_linter_cache .hypothesis
+	rm -rf $(VENV) $(NATIVE) build dist .cache *.egg-info .pytest_cache .mypy_cache .ruff_cache .import_linter_cache .hypothesis
 	find . -name __pycache__ -not -path './var/*' -prune -exec rm -rf {} +

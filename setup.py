@@ -1,20 +1,29 @@
-"""What pyproject.toml cannot do: install `objstore_aliases.pth`, and discard an earlier build."""
+"""Installs `objstore_aliases.pth`, discards an earlier build, and compiles the C extension."""
 
 import shutil
 from pathlib import Path
 
-from setuptools import setup
+from setuptools import Extension, setup
 from setuptools.command.build_py import build_py
 
 START_FILE = "requirements/objstore_aliases.pth"
-DEFAULT_BUILD_DIRECTORY = Path("build/lib")
+DEFAULT_BUILD_DIRECTORY = Path("build")
+NATIVE_SOURCES = Path("objstore_core/base/native")
+NATIVE = Extension(
+    "objstore_core.base.native._native",
+    sources=sorted(map(str, NATIVE_SOURCES.glob("*.c"))),
+    depends=sorted(map(str, NATIVE_SOURCES.glob("*.h"))),
+    extra_compile_args=["-O2", "-g0", "-fvisibility=hidden"],
+    py_limited_api=True,
+    optional=True,  # without a compiler, the installation uses the Python code
+)
 
 
 class BuildWithStartFile(build_py):
     def run(self) -> None:
         # setuptools packs all that is in this directory, including modules that have since moved.
-        if Path(self.build_lib) == DEFAULT_BUILD_DIRECTORY and DEFAULT_BUILD_DIRECTORY.exists():
-            shutil.rmtree(DEFAULT_BUILD_DIRECTORY)
+        if Path(self.build_lib).parent == DEFAULT_BUILD_DIRECTORY and Path(self.build_lib).exists():
+            shutil.rmtree(self.build_lib)
         super().run()
         # An editable wheel is made of the installation directory instead of the build directory.
         install = self.get_finalized_command("install")
@@ -25,4 +34,8 @@ class BuildWithStartFile(build_py):
         return [*super().get_source_files(), START_FILE]
 
 
-setup(cmdclass={"build_py": BuildWithStartFile})
+setup(
+    cmdclass={"build_py": BuildWithStartFile},
+    ext_modules=[NATIVE],
+    options={"bdist_wheel": {"py_limited_api": "cp311"}},
+)

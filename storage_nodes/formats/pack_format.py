@@ -16,6 +16,7 @@ from crc32c import crc32c
 
 from objstore_core.base.errors import BadFormat, ShardCorrupt
 from storage_nodes.erasure.striping import BLOCK
+from storage_nodes.formats.blocks import checksums
 
 Buffer = bytes | bytearray | memoryview
 
@@ -27,6 +28,7 @@ GROUP_ALIGNMENT = 4096
 
 _HEAD = struct.Struct("<4sHH16s16sQQ4x")
 _CRC = struct.Struct("<I")
+_POSITION = struct.Struct("<Q")
 _PLACE = struct.Struct("<QI")
 
 
@@ -94,13 +96,12 @@ class SegmentRecords:
             return not len(blocks) or bool(
                 crc32c(blocks, crc32c(_PLACE.pack(position, first), salt)) == expected
             )
-        view = memoryview(blocks)
-        for number, start in enumerate(range(0, len(view), BLOCK)):
-            initial = crc32c(_PLACE.pack(position, first + number), salt)
-            block = view[start : start + BLOCK]
-            if crc32c(block, initial) != _CRC.unpack_from(table, 4 * number)[0]:
-                return False
-        return True
+        found = checksums(blocks, self.salt(position), first)
+        return found == table[: len(found)]
+
+    def salt(self, position: int) -> int:
+        """What the block checksums of the record at `position` start from."""
+        return crc32c(_POSITION.pack(position), self._salt)
 
 
 @lru_cache(maxsize=4096)
@@ -126,6 +127,11 @@ class RecordSums:
         while view:
             if self._filled == 0:
                 number = len(self._table) // 4
+                if whole := len(view) - len(view) % BLOCK:
+                    salt = crc32c(_POSITION.pack(self._position), self._salt)
+                    self._table += checksums(view[:whole], salt, number)
+                    view = view[whole:]
+                    continue
                 self._block = crc32c(_PLACE.pack(self._position, number), self._salt)
             part = view[: BLOCK - self._filled]
             self._block = crc32c(part, self._block)

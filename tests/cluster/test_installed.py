@@ -7,6 +7,7 @@ import re
 import shutil
 import subprocess
 import sys
+import sysconfig
 from contextlib import suppress
 from pathlib import Path
 
@@ -29,7 +30,8 @@ PIP_INSTALL += ["--no-index", "--no-deps", "--no-build-isolation"]
 FOREIGN = [
     name for name in (*PACKAGES, *MOVED) if re.fullmatch("(?!objstore_|storage_)[^.]+", name)
 ]
-STALE_FILES = ("build/lib/core/errors.py", "build/lib/buckets/management/commands/bucket.py")
+BUILD = f"build/lib.{sysconfig.get_platform()}-{sys.implementation.cache_tag}/"
+STALE_FILES = (f"{BUILD}core/errors.py", f"{BUILD}buckets/management/commands/bucket.py")
 NEW_FILES = [
     "added/__init__.py",
     "added/inner/__init__.py",
@@ -112,7 +114,7 @@ def test_the_wheel_holds_every_file_of_every_source_package(installed):
 
 
 def test_the_wheel_holds_nothing_of_an_earlier_build(installed):
-    stale = [name.removeprefix("build/lib/") for name in STALE_FILES]
+    stale = [name.removeprefix(BUILD) for name in STALE_FILES]
 
     assert [name for name in stale if (installed / name).exists()] == []
 
@@ -129,10 +131,17 @@ def test_the_wheel_has_eleven_top_level_names(installed):
 
 
 @pytest.mark.parametrize("how", [[], ["--editable"]], ids=["wheel", "editable"])
-def test_old_paths_work_as_soon_as_python_starts(source, tmp_path, how):
+def test_it_installs_without_a_compiler_and_old_paths_work_as_soon_as_python_starts(
+    source, tmp_path, how
+):
     environment = tmp_path / "environment"
     subprocess.run([sys.executable, "-m", "venv", "--without-pip", environment], check=True)
-    subprocess.run([*PIP_INSTALL, "--prefix", environment, *how, source], check=True)
+    subprocess.run(
+        [*PIP_INSTALL, "--prefix", environment, *how, source],
+        env=os.environ | {"CC": "/no/compiler"},
+        check=True,
+    )
+    assert not list(environment.rglob("*.so"))
     code = "import core.errors as m; print(m.__name__)"
 
     for arguments, output in (

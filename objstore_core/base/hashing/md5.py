@@ -20,8 +20,10 @@ import subprocess
 import sys
 from array import array
 from collections.abc import Sequence
+from functools import cache
 from pathlib import Path
 
+from objstore_core.base import native
 from objstore_core.base.compat import released_function
 from objstore_core.base.config import environment
 
@@ -36,6 +38,7 @@ _CUBE_ROOTS = [int(math.cbrt(prime) % 1 * 2**32) for prime in _PRIMES]
 _SHA256_START = tuple(int(math.sqrt(prime) % 1 * 2**32) for prime in _PRIMES[:8])
 SHA256_CONSTANTS_AT = 66
 _TABLE = (ctypes.c_uint32 * 131)(*_SINES, 0xFFFFFFFF, 16, *_CUBE_ROOTS, 0x00FF00FF)
+_CONSTANTS = array("I", _SINES + _CUBE_ROOTS).tobytes()
 # A lane without blocks reads the table again and again, and its result is ignored.
 _IDLE_RUN = (ctypes.addressof(_TABLE), 0, 0)
 _DIGEST = hashlib.sha256().digest_size  # before the code
@@ -107,6 +110,9 @@ Load = tuple[Md5, Sequence[bytes], bool]
 class Kernel:
     """The code, in this process. Any thread may call it; the interpreter's lock is let go of."""
 
+    # Whether a single lane costs no more than `hashlib` does.
+    is_fast_alone = False
+
     def __init__(self, code: bytes, with_sha256: bytes = b"") -> None:
         """`Unusable` where memory may not be made executable."""
         self.has_sha256 = bool(with_sha256)
@@ -163,6 +169,34 @@ class Kernel:
                 md5.has_sha256 and md5.sha256() != hashlib.sha256(body).digest()
             ):
                 raise Unusable("the compiled code failed its self-test")
+
+
+class NativeKernel(Kernel):
+    """The same work done by the C extension, which needs no compiler at run time."""
+
+    def __init__(self, extension: native.Extension, vectors: int | None = None) -> None:
+        self._extension = extension
+        self._vectors = extension.VECTORS if vectors is None else vectors
+        self.has_sha256 = self._vectors >= native.AVX2 and not extension.HAS_SHA_INSTRUCTIONS
+        self.is_fast_alone = self._vectors == native.AVX512
+
+    def _compress(self, lanes: Sequence[tuple[_Words, list[_Run]]]) -> list[_Words]:
+        given = tuple((array("I", words).tobytes(), tuple(runs)) for words, runs in lanes)
+        states = self._extension.compress_lanes(given, _CONSTANTS, self._vectors)
+        return [tuple(array("I", state)) for state in states]
+
+
+@cache
+def native_kernel() -> Kernel | None:
+    """The C extension's kernel, if it is installed and passes its self-test."""
+    if native.extension is None:
+        return None
+    found = NativeKernel(native.extension)
+    try:
+        found.check()
+    except Unusable:
+        return None
+    return found
 
 
 def kernel() -> Kernel:

@@ -13,6 +13,7 @@ import pytest
 from hypothesis import given
 from hypothesis import strategies as st
 
+from objstore_core.base import native
 from objstore_core.base.hashing import md5
 from objstore_core.base.hashing.md5 import LANES, Kernel, Md5, Unusable
 
@@ -26,9 +27,15 @@ bodies = st.lists(
 )
 
 
-@pytest.fixture(scope="module")
-def kernel() -> Kernel:
-    return md5.kernel()
+def native_kernel(vectors: str) -> Kernel:
+    if native.extension is None or getattr(native, vectors) > native.extension.VECTORS:
+        pytest.skip(f"no C extension with {vectors}")
+    return md5.NativeKernel(native.extension, getattr(native, vectors))
+
+
+@pytest.fixture(scope="module", params=["llvmlite", "PORTABLE", "AVX2", "AVX512"])
+def kernel(request) -> Kernel:
+    return md5.kernel() if request.param == "llvmlite" else native_kernel(request.param)
 
 
 def published(pieces: Sequence[bytes]) -> bytes:
@@ -103,8 +110,10 @@ def test_the_compiler_is_not_brought_into_the_process_that_asks() -> None:
     )
 
 
-@pytest.fixture(scope="module")
-def combined() -> Kernel:
+@pytest.fixture(scope="module", params=["llvmlite", "AVX2", "AVX512"])
+def combined(request) -> Kernel:
+    if request.param != "llvmlite":
+        return native_kernel(request.param)
     compiler = pytest.importorskip("objstore_core.base.hashing.md5_kernel")
     if not compiler.has_avx512():
         pytest.skip("this processor has no AVX-512")
