@@ -27,6 +27,7 @@ from storage_nodes.cluster.inventory import Inventory
 from storage_nodes.cluster.shortage import LEASE_SEGMENTS, Shortage
 from storage_nodes.located import Located, Stored
 from storage_nodes.policy import Ack, policy
+from storage_nodes.read import page_cache
 from storage_nodes.read.damage import Damage
 from storage_nodes.read.race import Pace
 from storage_nodes.read.reader import Reader
@@ -64,7 +65,7 @@ class Segments:
         self.is_database_outdated = False
         self.damage = Damage(rows)
         self.shards = ShardReads(fleet)
-        self.reader = Reader(self.shards, rows, self.damage, Pace())
+        self.reader = Reader(self.shards, rows, self.damage, Pace(), page_cache.threads())
         avoided = self._avoided = Avoided()
         self._rows = rows
         self._shortage: Shortage | None = None
@@ -200,6 +201,9 @@ class Segments:
         await self.shards.close()
         for each in self._closers:
             await each.close()
+        if self.reader.threads is not None:
+            self.reader.threads.close()
+            self.reader.threads = None
         self._threads.shutdown(wait=False, cancel_futures=True)
 
     async def _keep_leases(self) -> None:

@@ -14,15 +14,17 @@ from dataclasses import replace
 from time import perf_counter
 
 from objstore_core.base.errors import ShardCorrupt, StaleEpoch, StoreError
+from objstore_core.base.io.threads import Hands
 from objstore_core.base.observability import metrics
 from storage_nodes.erasure.striping import BLOCK
 from storage_nodes.formats.pack_format import RECORD_HEADER, SegmentRecords, records_of
 from storage_nodes.formats.shard_file import HEADER_SIZE
 from storage_nodes.formats.shard_name import ShardName, first_copy
 from storage_nodes.located import Located
+from storage_nodes.read import page_cache
 from storage_nodes.read.damage import SLOW_S, Damage
 from storage_nodes.read.race import Pace
-from storage_nodes.read.remote import RemoteReads
+from storage_nodes.read.remote import RemoteReads, is_remote
 from storage_nodes.read.shard_reads import OpenShard, ShardReads
 from storage_nodes.read.window import Rows, Window, striping_of
 
@@ -38,9 +40,18 @@ _ReadKey = tuple[object, int, int, int, int]
 class Reader:
     """Reads of one process."""
 
-    def __init__(self, shards: ShardReads, rows: Rows, damage: Damage, pace: Pace) -> None:
+    def __init__(
+        self,
+        shards: ShardReads,
+        rows: Rows,
+        damage: Damage,
+        pace: Pace,
+        threads: Hands | None = None,
+    ) -> None:
+        """Streams read cached windows ahead in `threads`."""
         self.shards = shards
         self.remote = RemoteReads(shards, damage)
+        self.threads = threads
         self._rows = rows
         self._damage = damage
         self._pace = pace
@@ -71,6 +82,11 @@ class Reader:
         size = located.record_size
         if size is None:
             return self._raw_now(located, located.offset + start, located.offset + stop)
+        if size > BLOCK and located.layout != "coded":
+            copy = self.open_copy(located)
+            piece = None if copy is None else page_cache.read(located, [copy], start, stop)
+            if piece is not None:
+                return bytes(piece)
         first = located.skip + start
         last = located.skip + stop
         low = first - first % BLOCK
@@ -94,6 +110,17 @@ class Reader:
         if not records.verify_blocks(payload, low // BLOCK, table, position):
             return None
         return payload if last - first == len(payload) else payload[first - low : last - low]
+
+    def open_copy(self, located: Located) -> OpenShard | None:
+        """A copy of a replicated segment that is open already, and on this host."""
+        count = len(located.drives)
+        turn = first_copy(located.segment_id, count)
+        for index in (*range(turn, count), *range(turn)):
+            drive_id = located.drives[index]
+            shard = self.shards.cached(located.segment_id, located.epoch, index, drive_id)
+            if shard is not None and not is_remote(shard):
+                return shard
+        return None
 
     def is_known_bad(self, located: Located, index: int) -> bool:
         """Was this shard found broken or out of reach a moment ago?"""

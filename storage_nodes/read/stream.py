@@ -3,8 +3,8 @@
 Here: cutting extents into windows, reading ahead by one, the quick way for what is in the page
 cache. Not here: what is done when a drive is missing, slow or wrong (`reader.read_thoroughly`).
 
-While the page cache has the windows, nothing is read ahead and no thread is used. Each window is
-then copied, verified and sent while it is still in the processor's cache.
+While the page cache has the windows, the reader's threads copy and verify the next one during the
+sending of the last. If it has none, the loop does that, and nothing is read ahead.
 
 Promise: pieces come out verified, in order, at most `WINDOW` bytes each; memory is two of them,
 or two spans from other hosts (`remote`). A
@@ -17,12 +17,11 @@ from collections.abc import Awaitable, Callable, Iterator, Sequence
 from typing import Any
 from uuid import UUID
 
-from objstore_core.base.errors import NotEnoughShards, StoreError
-from objstore_core.base.io.malloc import unfilled
+from objstore_core.base.errors import NotEnoughShards
 from storage_nodes.erasure.striping import BLOCK
-from storage_nodes.formats.shard_file import HEADER_SIZE
 from storage_nodes.located import Located
 from storage_nodes.policy import policy
+from storage_nodes.read import page_cache
 from storage_nodes.read.reader import Reader
 from storage_nodes.read.remote import Span, is_remote
 from storage_nodes.read.shard_reads import OpenShard
@@ -80,9 +79,9 @@ class Stream:
 
     async def next(self) -> Piece:
         """The next piece; empty at the end."""
-        if self._ahead is None and self._cached is not None:
+        if self._cached is not None:
             await asyncio.sleep(0)  # a fast client must not keep the loop to itself
-            if cached := self._next_cached():
+            if self._ahead is None and (cached := self._next_cached()):
                 self._at += len(cached)
                 return cached
         task = self._ahead or self._start()
@@ -91,7 +90,7 @@ class Stream:
         self._ahead = task
         piece = await asyncio.shield(task)
         self._at += len(piece)
-        self._ahead = None if self._cached else self._start()
+        self._ahead = None if self._cached and self._reader.threads is None else self._start()
         return piece
 
     def needed_segments(self) -> list[UUID]:
@@ -114,17 +113,28 @@ class Stream:
         if self._cached is None or (window := next(self._windows, None)) is None:
             return None
         (previous, shards), (located, start, stop) = self._cached, window
-        if located is previous and (piece := _cells(located, shards, start, stop)):
+        if located is previous and (piece := page_cache.read(located, shards, start, stop)):
             return piece
-        self._cached = None
         self._ahead = asyncio.create_task(self._read(*window))
         return None
 
     def _start(self) -> "asyncio.Task[Piece] | None":
-        window = next(self._windows, None)
-        return None if window is None else asyncio.create_task(self._read(*window))
+        if (window := next(self._windows, None)) is None:
+            return None
+        threads = self._reader.threads
+        if threads is not None and self._cached is not None and self._cached[0] is window[0]:
+            # Begun here, because the task would start only after the last window was sent.
+            cached = threads.run(page_cache.read, *self._cached, *window[1:])
+            return asyncio.create_task(self._cached_or_read(cached, *window))
+        return asyncio.create_task(self._read(*window))
+
+    async def _cached_or_read(
+        self, cached: Awaitable[Piece | None], located: Located, start: int, stop: int
+    ) -> Piece:
+        return await cached or await self._read(located, start, stop)
 
     async def _read(self, located: Located, start: int, stop: int) -> Piece:
+        self._cached = None
         if self._gone == located.segment_id:
             return await self._reader.read_leftover(located, start, stop)
         try:
@@ -160,6 +170,10 @@ class Stream:
             return ahead
         self._span = None
         if located.record_size is not None:
+            copy = None if located.layout == "coded" else self._reader.open_copy(located)
+            if copy is not None and (piece := page_cache.read(located, [copy], start, stop)):
+                self._cached = (located, [copy])
+                return piece
             found = self._reader.read_now(located, start, stop)
             return found or await self._reader.remote.read(located, start, stop)
         shards = await self._data_shards(located)
@@ -169,7 +183,7 @@ class Stream:
             limit = min(located.length, start + self._stop - self._at)
             self._span = await self._reader.remote.span(located, start, stop, limit)
             return self._span.cut(located, start, stop)
-        if piece := _cells(located, shards, start, stop):
+        if piece := page_cache.read(located, shards, start, stop):
             self._cached = (located, shards)
         return piece
 
@@ -225,28 +239,3 @@ def _cut(located: Located, at: int) -> int:
         shift, step = located.offset, min(located.cell_size, WINDOW)
     end = (at + shift + WINDOW) // step * step - shift
     return max(end, at + 1)
-
-
-def _cells(located: Located, shards: Sequence[OpenShard], start: int, stop: int) -> Piece | None:
-    """[start, stop) of a coded extent from its data shards; None when that is not so simple."""
-    striping = striping_of(located)
-    first, last = located.offset + start, located.offset + stop
-    gathered = unfilled(last - first)
-    view = memoryview(gathered)
-    at = 0
-    for index, offset, length in striping.pieces(first, last):
-        low, high = striping.blocks(offset, length)
-        shard = shards[index]
-        place = view[at : at + length]
-        at += length
-        try:
-            # Whole blocks go straight to their place; at ragged edges more is read than wanted.
-            blocks = place if high - low == length else memoryview(unfilled(high - low))
-            if not shard.reader.read_into_now(HEADER_SIZE + low, blocks):
-                return None
-            shard.verify(blocks, low)
-        except (StoreError, OSError):
-            return None
-        if blocks is not place:
-            place[:] = blocks[offset - low : offset - low + length]
-    return gathered

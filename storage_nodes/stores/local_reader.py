@@ -53,7 +53,7 @@ class LocalShardReader:
         return bytes(place) if self.read_into_now(offset, place) else None
 
     def read_into_now(self, offset: int, place: bytearray | memoryview) -> bool:
-        fd = self._opened()
+        fd = self.descriptor()
         try:
             count = linux.read_now(fd.fd, place, offset)
         except OSError:
@@ -66,7 +66,7 @@ class LocalShardReader:
         self._fd = None
 
     def _read(self, offset: int, length: int) -> bytes:
-        fd = self._opened()
+        fd = self.descriptor()
         pieces = []
         while length:
             try:
@@ -82,7 +82,8 @@ class LocalShardReader:
             length -= len(piece)
         return pieces[0] if len(pieces) == 1 else b"".join(pieces)
 
-    def _opened(self) -> OwnedFd:
+    def descriptor(self) -> OwnedFd:
+        """The open file, unless its drive is gone. It stays open while the result is held."""
         if self._fd is None:
             raise ShardMissing("The reader is closed.", shard=self.name)
         if self._page.is_gone():

@@ -2,8 +2,16 @@
 
 import asyncio
 
+import pytest
+
 from storage_nodes.formats.shard_file import HEADER_SIZE
+from storage_nodes.read import page_cache
 from tests.support.read_bench import LARGE, reading
+
+
+@pytest.fixture(autouse=True, params=[1, 9999], ids=["in threads", "on the loop"])
+def read_ahead(request, monkeypatch):
+    monkeypatch.setattr(page_cache, "_READ_AHEAD_FROM_CORES", request.param)
 
 
 async def test_damage_in_the_middle_is_decoded_around_and_reported():

@@ -1,15 +1,18 @@
 """Shards held open for reading, from a real node: dropped while in use, mended, removed."""
 
 import asyncio
+import random
 import threading
 from collections.abc import AsyncIterator, Iterator
 from uuid import UUID
 
 import pytest
 
-from objstore_core.base.config import config
+from objstore_core.base import native
+from objstore_core.base.config import config, override
 from storage_nodes.formats.shard_name import ShardName, first_copy
 from storage_nodes.located import Located
+from storage_nodes.read import page_cache
 from storage_nodes.segments import Segments
 from storage_nodes.stores.local import LocalShardStore
 from storage_nodes.stores.local_reader import LocalShardReader
@@ -119,3 +122,42 @@ async def test_a_mended_copy_is_read_anew(bench: Bench) -> None:
 def path_of(bench: Bench, place: Located, index: int):  # type: ignore[no-untyped-def]
     drive = place.drives[index]
     return bench.node.paths[drive - 1] / ShardName(place.segment_id, place.epoch, index).path
+
+
+@pytest.mark.parametrize("way", ["Python", "C", "C in threads"])
+@pytest.mark.parametrize(
+    ("policy", "cell_size"), [("rep-2", 4096), ("ec-2-1", 128 << 10), ("ec-2-1", 100 << 10)]
+)
+async def test_cached_windows_are_right_before_and_after_damage(
+    node, monkeypatch, way, policy, cell_size
+):
+    monkeypatch.setattr(native, "extension", None if way == "Python" else native.extension)
+    monkeypatch.setattr(page_cache, "_READ_AHEAD_FROM_CORES", 9999 if way == "C" else 1)
+    chance = random.Random(3)
+    content = chance.randbytes((4 << 20) + 12_345)
+    with override(coding={"cell_size": cell_size}):
+        bench = Bench(node)
+    writer = await bench.segments.write(policy, "strict")
+    await writer.feed(content)
+    [place] = [located(bench.rows, one) for one in await writer.finish()]
+
+    async def is_right(start, stop):
+        stream, pieces = bench.segments.stream([place], start, stop), []
+        while piece := await stream.next():
+            pieces.append(bytes(piece))
+        return b"".join(pieces) == content[start:stop]
+
+    for _ in range(8):
+        assert await is_right(*sorted(chance.sample(range(len(content)), 2)))
+    assert await bench.noticed() == []
+
+    index = first_copy(place.segment_id, 2) if policy == "rep-2" else 0
+    name = ShardName(place.segment_id, 1, index)
+    with (node.paths[place.drives[index] - 1] / name.path).open("r+b") as file:
+        file.seek(2 << 20)
+        file.write(b"damage")
+
+    assert await is_right(0, len(content))
+    await bench.segments.close()
+    for store in bench.drives.stores.values():
+        await store.close()
