@@ -20,7 +20,7 @@ import uvloop
 from objects.ingest.digests import Hashing
 from objects.ingest.hashed_together import Together
 from objects.values.draft import Draft
-from objstore_core.base.hashing.md5 import Md5
+from objstore_core.base.hashing.md5 import Md5, native_kernel
 from objstore_core.base.io.malloc import keep_freed_buffers
 
 BODIES = 32
@@ -58,7 +58,7 @@ async def hash_all(together: Together, threads: ThreadPoolExecutor, size: int) -
 
 async def measure(runs: int, size: int) -> None:
     with ThreadPoolExecutor(THREADS) as threads:
-        ways = {"by itself": Apart(threads), "together": Together(threads)}
+        ways = {"by itself": Apart(threads), "together": Together(threads, native_kernel())}
         await hash_all(ways["together"], threads, size)  # its code is made meanwhile
         found: dict[str, list[tuple[float, float]]] = {way: [] for way in ways}
         for _ in range(runs):

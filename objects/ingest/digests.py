@@ -8,8 +8,9 @@ from __future__ import annotations
 
 import asyncio
 import hashlib
+import math
 from collections.abc import Iterable
-from concurrent.futures import Executor
+from concurrent.futures import Executor, Future
 from typing import Self
 
 from objects.ingest.hashed_together import Together
@@ -21,7 +22,7 @@ from objstore_core.base.hashing.md5 import Md5
 from objstore_core.base.io import progress
 
 # A thread's turn costs about as long as hashing 30 KiB: pieces are gathered to this before it.
-_GATHERED = 512 << 10
+_GATHERED = 480 << 10
 # To this while many bodies are under way: others are being hashed meanwhile.
 _CROWDED = 1 << 20
 # What is left of a body at its end is hashed on the loop's thread below this.
@@ -36,7 +37,7 @@ class Hashing:
     """The digests of one body, fed piece by piece, in a `with`.
 
     The CRCs take microseconds per MiB and run where they are fed. MD5 and the SHAs run in threads,
-    at most one load behind: each in its own while few bodies are under way, with more of them all
+    up to two loads behind: each in its own while few bodies are under way, with more of them all
     in one, but for MD5, which is taken further together with theirs. SHA-256 joins it on
     processors where that is faster.
     """
@@ -46,6 +47,8 @@ class Hashing:
         "_crc",
         "_gathered",
         "_is_short",
+        "_latest",
+        "_left",
         "_loop",
         "_md5",
         "_pending",
@@ -59,6 +62,8 @@ class Hashing:
         self, draft: Draft, threads: Executor, together: Together, length: int | None = None
     ) -> None:
         self._is_short = length is not None and length <= _LONGEST_SHARED_SHA256
+        self._left = math.inf if length is None else length
+        self._latest: dict[Hasher, Future[None]] = {}  # the last load of each digest
         self._algorithm = _algorithm_of(draft)
         self._together = together
         self._md5: Md5 | Hasher | None = None  # chosen when the first load is there
@@ -93,14 +98,17 @@ class Hashing:
             self._crc.update(piece)
         self._gathered.append(piece)
         self._size += len(piece)
+        self._left -= len(piece)
+        if self._left == 0:
+            return  # `verify` hands the last load over
         if self._size >= _GATHERED and (self._size >= _CROWDED or not self._together.is_crowded):
-            await self._catch_up()
+            await self._make_room()
             self._hand_over()
 
     async def verify(self, draft: Draft, trailer: dict[str, str]) -> tuple[str, dict[str, str]]:
         """The ETag and the checksum to keep, once every claim was found true."""
-        await self._catch_up()
-        if self._size >= _QUICK or isinstance(self._md5, Md5):
+        await self._make_room()
+        if self._size >= _QUICK or self._pending or isinstance(self._md5, Md5):
             self._hand_over(is_last=True)
             await self._catch_up()
         else:
@@ -134,7 +142,21 @@ class Hashing:
             by_itself.append(self._md5)
         turns = [by_itself] if self._together.is_crowded else [[one] for one in by_itself]
         for turn in filter(None, turns):
-            self._pending.append(self._loop.run_in_executor(self._threads, _update, turn, load))
+            earlier = [self._latest[one] for one in turn if one in self._latest]
+            queued = self._threads.submit(_update, turn, load, earlier)
+            self._latest.update(dict.fromkeys(turn, queued))
+            self._pending.append(asyncio.wrap_future(queued, loop=self._loop))
+
+    async def _make_room(self) -> None:
+        """Wait until another load may be handed over.
+
+        A lone body queues it behind the present one, so that its threads never wait for the loop.
+        """
+        if not self._together.is_alone or isinstance(self._md5, Md5):
+            await self._catch_up()
+        while len(self._pending) > len(self._latest):
+            await self._pending[0]
+            del self._pending[0]
 
     async def _catch_up(self) -> None:
         if self._pending and isinstance(self._md5, Md5):
@@ -144,7 +166,11 @@ class Hashing:
             self._pending.pop()
 
 
-def _update(hashers: Iterable[Hasher], load: list[bytes]) -> None:
+def _update(
+    hashers: Iterable[Hasher], load: list[bytes], earlier: Iterable[Future[None]] = ()
+) -> None:
+    for one in earlier:  # the pool starts work in order, so these are running or done
+        one.result()
     for hasher in hashers:
         for piece in load:
             hasher.update(piece)

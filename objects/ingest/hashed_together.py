@@ -31,15 +31,20 @@ class Together:
     """The MD5s of one process."""
 
     __slots__ = (
-        "_active", "_bodies", "_is_hurried", "_is_running", "_kernel", "_making", "_threads",
-        "_turn", "_waiting",
+        "_active", "_bodies", "_crowd", "_is_hurried", "_is_running", "_kernel", "_making",
+        "_threads", "_turn", "_waiting",
     )  # fmt: skip
 
-    def __init__(self, threads: Executor) -> None:
+    def __init__(self, threads: Executor, ready: Kernel | None = None, cores: int = LANES) -> None:
+        """Without a kernel that is `ready`, one is compiled for the first crowd."""
+        self._crowd = _CROWD
+        if ready is not None and ready.is_fast_alone:
+            # A body is faster by itself only while each of its two digests has a core.
+            self._crowd = min(_CROWD, max(2, cores // 2 + 1))
         self._bodies = 0  # being hashed, in whatever way
         self._active: deque[int] = deque(maxlen=LANES)  # which of them gave the last loads
         self._threads = threads
-        self._kernel: Kernel | None = None
+        self._kernel = ready
         self._making: asyncio.Task[None] | None = None
         self._waiting: deque[tuple[Load, asyncio.Future[None]]] = deque()
         self._is_running = False
@@ -63,18 +68,22 @@ class Together:
     @property
     def is_crowded(self) -> bool:
         """Whether many bodies are hashed at once. Uploads that stall make no crowd."""
-        return self._bodies >= _CROWD and len(set(self._active)) >= _CROWD
+        return self._bodies >= self._crowd and len(set(self._active)) >= self._crowd
+
+    @property
+    def is_alone(self) -> bool:
+        """Whether a single body is being hashed."""
+        return self._bodies == 1
 
     def md5(self, *, wants_sha256: bool = False) -> Md5 | None:
         """One to be taken further here; None for a body that is better hashed by itself."""
         if not self.is_crowded:
             return None
-        if self._making is None:
-            self._making = asyncio.create_task(self._make())
         if self._kernel is None:
+            self._making = self._making or asyncio.create_task(self._make())
             return None
-        fills_lanes = self._bodies >= LANES
-        return Md5(with_sha256=wants_sha256 and fills_lanes and self._kernel.has_sha256)
+        is_cheaper = self._bodies >= LANES or self._kernel.is_fast_alone
+        return Md5(with_sha256=wants_sha256 and is_cheaper and self._kernel.has_sha256)
 
     def take(self, md5: Md5, pieces: Sequence[bytes], *, is_last: bool) -> asyncio.Future[None]:
         """Done when they have been taken in. Whoever cannot go on before that says so: `hurry`."""

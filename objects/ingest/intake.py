@@ -3,8 +3,8 @@
 Here: the memory bodies may take, appending and streaming. Not here: digests and what the client
 claimed of them (digests), segments themselves (storage_nodes), the commit (write, multipart).
 
-Promise: a body below `inline_from` is complete and verified before its first byte enters a
-segment; a larger one before its segments are finished. What was refused leaves nothing that could
+Promise: a body below `inline_from` is complete before its first byte enters a segment, and every
+body is verified before it is returned for its commit. What was refused leaves nothing that could
 be named. Memory: at most `memory_budget` of gathered bodies per process, beyond that unlinked
 temporary files; of a streamed one two pieces.
 """
@@ -15,6 +15,7 @@ import asyncio
 import errno
 import os
 import tempfile
+from collections.abc import Coroutine
 from concurrent.futures import Executor
 from pathlib import Path
 from typing import BinaryIO
@@ -35,6 +36,7 @@ from objstore_core.base.errors import (
     SlowDown,
     StorageFull,
 )
+from objstore_core.base.hashing.md5 import native_kernel
 from objstore_core.base.io.streams import SMALL, Body, Whole
 from storage_nodes.write.packs import LARGEST_PACKED
 
@@ -86,7 +88,7 @@ class Intake:
     ) -> None:
         self.segments = segments
         self.threads = threads
-        self.together = Together(threads)
+        self.together = Together(threads, native_kernel(), len(os.sched_getaffinity(0)))
         # Above what a pack takes, bodies are streamed even where they are not coded as they arrive.
         self._inline_from = min(inline_from, LARGEST_PACKED)
         self._budget = Budget(memory_budget)
@@ -141,7 +143,7 @@ class Intake:
                 content = encryptor.feed(content)
             taken = Taken(size, etag, checksum, content, self, policy, ack, name)
         else:
-            taken = await self._gather(body, size, draft, policy, ack, name, encryptor)
+            return await self._gather(body, size, draft, policy, ack, name, encryptor)
         if size:
             try:
                 await taken.append()
@@ -180,7 +182,7 @@ class Intake:
                     RECEIVING.hit()
                 if received != size:
                     raise IncompleteBody()
-                taken.etag, taken.checksum = await hashing.verify(draft, body.trailer)
+                await _verify_and_append(taken, hashing.verify(draft, body.trailer))
         except BaseException:
             taken.close()
             raise
@@ -225,6 +227,23 @@ class Intake:
 
     def give_back(self, size: int) -> None:
         self._budget.give_back(size)
+
+
+async def _verify_and_append(
+    taken: Taken, verify: Coroutine[None, None, tuple[str, dict[str, str]]]
+) -> None:
+    """The drives write while the digests finish. Compaction reclaims a body that is refused."""
+    verifying = asyncio.create_task(verify)
+    try:
+        if taken.size <= SMALL:
+            await verifying
+        if taken.size:
+            await asyncio.sleep(0)  # the digests take longer, so they start first
+            await taken.append()
+        taken.etag, taken.checksum = await verifying
+    finally:
+        if not verifying.cancel() and not verifying.cancelled():
+            verifying.exception()
 
 
 class Taken:

@@ -36,6 +36,8 @@ from storage_nodes.stores.link import Link
 # When a body lets drives wait so long between two writes, they may as well begin with the first.
 # One whose bytes are all there is synced at once: beginning before costs more than it saves.
 _PAUSE_S = 0.05
+# The drive also begins at once with a write of this size, while the next is received and hashed.
+_LARGE_BYTES = 2 << 20
 
 
 class Store(Protocol):
@@ -157,7 +159,7 @@ class LocalShardFile:
             disk.write(fd.fd, offset, buffers)
         if sync:
             disk.fdatasync(fd.fd)
-        elif is_slow:
+        elif is_slow or sum(map(len, buffers)) >= _LARGE_BYTES:
             disk.start_writing_back(fd.fd)
         self._written_at = clock.monotonic()
 

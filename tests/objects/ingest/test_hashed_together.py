@@ -6,6 +6,7 @@ import asyncio
 import base64
 import hashlib
 import os
+import random
 from collections.abc import AsyncIterator, Iterator
 from concurrent.futures import ThreadPoolExecutor
 
@@ -15,7 +16,7 @@ from objects.ingest.digests import Hashing
 from objects.ingest.hashed_together import Together
 from objects.values.draft import Draft
 from objstore_core.base.errors import BadDigest, XAmzContentSHA256Mismatch
-from objstore_core.base.hashing.md5 import Unusable
+from objstore_core.base.hashing.md5 import Unusable, native_kernel
 from objstore_core.base.observability import metrics
 from tests.support.nodes import eventually
 
@@ -32,7 +33,7 @@ def threads() -> Iterator[ThreadPoolExecutor]:
 @pytest.fixture
 async def together(threads: ThreadPoolExecutor) -> AsyncIterator[Together]:
     """It has seen a crowd, and its kernel is there."""
-    together = Together(threads)
+    together = Together(threads, native_kernel())
 
     async def is_made() -> bool:
         return together.md5() is not None
@@ -208,3 +209,35 @@ async def test_each_body_of_a_large_crowd_is_held_to_its_own_sha256(
 
     assert isinstance(refused, XAmzContentSHA256Mismatch)
     assert digests == [hashlib.sha256(body).digest() for body in found]
+
+
+async def test_without_the_extension_a_crowd_compiles_a_kernel(threads):
+    together = Together(threads)
+    crowd(together)
+
+    async def is_made():
+        return together.md5() is not None
+
+    assert not await is_made()
+    await eventually(is_made, True)
+
+
+@pytest.mark.parametrize("seed", range(4))
+async def test_digests_stay_right_while_other_bodies_come_and_go(seed):
+    chance = random.Random(seed)
+
+    async def upload(size, delay_s):
+        body, at = chance.randbytes(size), 0
+        draft = Draft(sha256=hashlib.sha256(body).hexdigest(), algorithm="SHA1")
+        await asyncio.sleep(delay_s)
+        with Hashing(draft, threads, together, size if seed % 2 else None) as hashing:
+            while piece := body[at : (at := at + chance.randint(1, LOAD // 2))]:
+                await hashing.feed(piece)
+            found, checksum = await hashing.verify(draft, {})
+        assert found == hashlib.md5(body).hexdigest()
+        assert base64.b64decode(checksum["value"]) == hashlib.sha1(body).digest()
+
+    with ThreadPoolExecutor(1 + 2 * seed) as threads:
+        together = Together(threads, native_kernel(), cores=2)
+        await asyncio.gather(upload(6 * LOAD + 1, 0), upload(LOAD, 0.005), upload(LOAD, 0.01))
+        together.close()
