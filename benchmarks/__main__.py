@@ -19,23 +19,16 @@ import psutil
 
 from benchmarks import compare, s3
 from benchmarks.own_store import own_store
-from benchmarks.peers import PEERS, Peer, PeerUnavailable
+from benchmarks.peers import PEERS, PeerUnavailable, named
 
 FULL = ("benchmarks.memory", "benchmarks.keep_up", "benchmarks.listing")
-
-
-def _peers(text: str) -> list[Peer]:
-    names = dict.fromkeys(text.lower().replace(",", " ").split())
-    if names.keys() - {*PEERS, "none"}:
-        raise argparse.ArgumentTypeError(f"choose from {', '.join(PEERS)} or none")
-    return [PEERS[name] for name in names if name != "none"]
 
 
 def _options() -> argparse.Namespace:
     parser = s3.argument_parser(__doc__)
     parser.set_defaults(seconds=1.5, runs=5)
     parser.add_argument(
-        "--peers", type=_peers, default=",".join(PEERS), help="any of %(default)s, or none"
+        "--peers", type=named, default=",".join(PEERS), help="any of %(default)s, or none"
     )
     parser.add_argument("--full", action="store_true", help=f"also run {', '.join(FULL)}")
     parser.add_argument("--yardsticks", action="store_true", help="compare with peers (default)")
@@ -45,6 +38,7 @@ def _options() -> argparse.Namespace:
         default=300,
         help="seconds of each sustained load; 0 skips them",
     )
+    parser.add_argument("--no-one-disk", action="store_true", help="skip benchmarks.defaults")
     options = parser.parse_args()
     if min(options.runs, options.conc, options.seconds) <= 0:
         parser.error("--runs, --conc and --seconds must be above 0")
@@ -88,6 +82,11 @@ def main() -> int:
         for module in FULL if options.full else ():
             command = [sys.executable, "-m", module, "--home", str(options.home)]
             statuses.append(subprocess.run(command, check=False).returncode)
+    if has_own_store and not options.no_one_disk:
+        peers = ",".join(peer.name for peer in options.peers)
+        command = [sys.executable, "-m", "benchmarks.defaults", f"--peers={peers}"]
+        command += [f"--{name}={vars(options)[name]}" for name in ("sizes", "seconds", "runs")]
+        statuses.append(subprocess.run(command, check=False).returncode)
     if has_own_store and options.sustained_s > 0:
         command = [sys.executable, "-m", "benchmarks.sustained", f"--conc={options.conc}"]
         command += [f"--seconds={options.sustained_s}"]

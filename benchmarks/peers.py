@@ -2,10 +2,12 @@
 
 from __future__ import annotations
 
+import argparse
 import asyncio
 import json
 import secrets
 import subprocess
+import sys
 import tempfile
 import time
 from collections.abc import Callable, Iterator
@@ -55,7 +57,8 @@ class Server:
                 stderr=output,
             )
         self._cleanup.callback(process.wait)
-        self._cleanup.callback(process.kill)
+        # objstore has processes of its own to stop.
+        self._cleanup.callback(process.terminate if program == sys.executable else process.kill)
         return process
 
     def start(self, program: str, *arguments: str, statuses: tuple[int, ...] = (200,)) -> None:
@@ -193,3 +196,11 @@ PEERS = {
     "seaweedfs": Peer("SeaweedFS", "seaweedfs", "one copy, no fsync", _start_seaweedfs),
     "garage": Peer("Garage", "garage", "one copy, no fsync", _start_garage),
 }
+
+
+def named(text: str) -> list[Peer]:
+    """The peers of a `--peers` option."""
+    names = dict.fromkeys(text.lower().replace(",", " ").split())
+    if names.keys() - {*PEERS, "none"}:
+        raise argparse.ArgumentTypeError(f"choose from {', '.join(PEERS)} or none")
+    return [PEERS[name] for name in names if name != "none"]
