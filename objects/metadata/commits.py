@@ -64,6 +64,8 @@ _RIVALS = frozenset({"40P01", "40001"})
 
 _COMMIT = b"SELECT * FROM commit_versions($1, $2, $3, $4, $5, $6, $7)"
 _COMMIT_ALL = b"SELECT * FROM commit_all_versions($1, $2, $3, $4, $5, $6, $7)"
+_LONE_PUT = b"SELECT * FROM commit_lone_put($1, $2, $3, $4, $5, $6, $7)"
+_LONE_DELETE = b"SELECT * FROM commit_lone_delete($1, $2, $3)"
 _COMMIT_RENAMES = b"SELECT * FROM commit_renames($1)"
 _COMMIT_IN_STEPS = (
     b"SELECT * FROM commit_versions(%s::jsonb, %s::uuid[], %s::int[], %s::text[], %s::uuid[],"
@@ -80,8 +82,8 @@ class Row:
     """
 
     __slots__ = (
-        "_has_own_retention", "body", "conditions", "context", "decision", "fresh", "ignores_quota",
-        "key", "kind", "shared",
+        "_has_own_retention", "body", "conditions", "context", "decision", "fresh", "has_quota",
+        "ignores_quota", "key", "kind", "shared",
     )  # fmt: skip
 
     def __init__(
@@ -111,6 +113,7 @@ class Row:
         holds."""
         self.decision = found.decision
         body, bucket = self.body, found.bucket
+        self.has_quota = bucket is not None and bucket.has_quota
         if body.get("replication") == PENDING:
             del body["replication"]
         if bucket is None or not bucket.plan.has_commit_rules:
@@ -266,12 +269,19 @@ class Commits:
             return why
 
     async def _transact(self, role: str, rows: list[Row]) -> list[Outcome]:
+        # The verbs' own failpoints look at the control file on every request: these two need not.
+        is_one_step = IN_TRANSACTION.arming is None and UNANSWERED.arming is None
+        if len(rows) == 1 and role == COMMIT and is_one_step and (lone := _lone_call(rows[0])):
+            [one] = await self._lanes.call(role, *lone)
+            if one[0] is not None:
+                metrics.commit_batches.add()
+                metrics.commit_rows.add()
+                return [Outcome(one)]
         try:
             parameters = _parameters(rows, admits=self._admits, waits=role == WAITING)
         except TypeError as why:
             raise _Unwritable(str(why)) from why
-        # The verbs' own failpoints look at the control file on every request: these two need not.
-        if IN_TRANSACTION.arming is None and UNANSWERED.arming is None:
+        if is_one_step:
             answer = await self._lanes.call(role, _COMMIT, parameters)
         else:
             answer = await self._step_by_step(role, parameters)
@@ -317,6 +327,27 @@ class Commits:
 
 class _Unwritable(Exception):
     """A row holds what JSON cannot say; nothing was sent."""
+
+
+def _lone_call(row: Row) -> tuple[bytes, list[bytes | None]] | None:
+    """The statement of sql/lone_commit.sql for a row, if it has one."""
+    if row.conditions is not None or row.shared or row.has_quota:
+        return None
+    if row.kind == "delete":
+        statement, place = _LONE_DELETE, []
+    elif row.kind == "put" and row.fresh and (stored := row.fresh[0]).kind == "open":
+        segment, length = stored.segment_id, stored.length
+        if row.body["extents"] != [(segment, stored.offset, length, 0, length)]:
+            return None
+        statement = _LONE_PUT
+        place = (b"%032x %d %d %d" % (segment.int, stored.epoch, stored.offset, length)).split()
+    else:
+        return None
+    try:
+        context = None if row.context is None else orjson.dumps(row.context)
+        return statement, [orjson.dumps(row.body), orjson.dumps(row.decision), context, *place]
+    except TypeError as why:
+        raise _Unwritable(str(why)) from why
 
 
 def _parameters(rows: list[Row], *, admits: bool, waits: bool) -> list[bytes]:

@@ -24,6 +24,7 @@ from objects.metadata.long_lists import LongLists, Texts
 from objects.metadata.version_cache import VersionCache
 from objstore_core.base.db.coalesce import Coalescer
 from objstore_core.base.db.pools import LOOKUP, MISC, Lanes, Row
+from objstore_core.base.io import load
 from objstore_core.base.observability import metrics
 from objstore_core.tenants.principal import Caller
 from storage_nodes.located import Located
@@ -39,6 +40,7 @@ _SEND_FROM = 8
 _ANY = b"SELECT * FROM find_any($1)"
 _CURRENT = b"SELECT * FROM find_current($1)"
 _WHO = b"SELECT * FROM find_who($1)"
+_ONE = b"SELECT * FROM find_one($1, $2, $3)"
 _LOCATIONS = "SELECT locate(%s)"
 _REST = "SELECT parts, locations FROM find_rest(%s)"
 # The columns that the answer may cut short, and how: see sql/lookup.sql.
@@ -61,13 +63,16 @@ class _Standing(NamedTuple):
 
 # A row, and the cached caller and bucket if they are of the row's revisions.
 _Answer = tuple[_Standing | None, Row]
+# An access key and a bucket.
+_Names = tuple[str | None, str | None]
 
 
 class Lookups:
     """The look-ups of one process."""
 
     __slots__ = (
-        "_asked", "_buckets", "_callers", "_lanes", "_long", "_standings", "_versions", "screen",
+        "_asked", "_buckets", "_callers", "_is_asking_alone", "_lanes", "_long", "_standings",
+        "_versions", "screen",
     )  # fmt: skip
 
     def __init__(
@@ -80,6 +85,7 @@ class Lookups:
         self._lanes = lanes
         self._callers = callers
         self._buckets = buckets
+        self._is_asking_alone = False
         self._long = LongLists(self._rest)
         self._versions = VersionCache()
         # In a namespace, this decides what clients see of a bucket that is missing or only a copy.
@@ -92,7 +98,15 @@ class Lookups:
 
     async def look(self, question: Question) -> Found:
         """What there is, as of now."""
-        standing, row = await self._asked.ask(question)
+        if load.is_alone and not self._is_asking_alone:
+            # A request with several questions at once batches all but the first.
+            self._is_asking_alone = True
+            try:
+                [(standing, row)] = await self._send([question])
+            finally:
+                self._is_asking_alone = False
+        else:
+            standing, row = await self._asked.ask(question)
         if standing is None and (standing := await self._standing(question, row)) is None:
             return await self.look(question)
         bucket = standing.bucket
@@ -140,6 +154,24 @@ class Lookups:
     async def _send(self, questions: list[Question]) -> list[_Answer]:
         metrics.lookup_batches.add()
         metrics.lookup_rows.add(by=len(questions))
+        first = questions[0]
+        if len(questions) == 1 and first.key and first.bucket and first.version is None:
+            credential = None if first.access_key is None else first.access_key.encode()
+            names = (credential, first.bucket.encode(), first.key.encode())
+            if rows := await self._lanes.call(LOOKUP, _ONE, names):
+                return [(self._current((first.access_key, first.bucket), rows[0], 1), rows[0])]
+        return await self._send_batch(questions)
+
+    def _current(self, names: _Names, row: Row, uses: int) -> _Standing | None:
+        """The cached caller and bucket, if they are of the row's revisions."""
+        standing = self._standings.get(names)
+        if standing is None or standing.revisions != row[:6]:
+            return None
+        self._callers.hit(standing.caller, uses)
+        self._buckets.hit(standing.bucket, uses)
+        return standing
+
+    async def _send_batch(self, questions: list[Question]) -> list[_Answer]:
         statement = _WHO
         for question in questions:
             if question.version is not None:
@@ -159,12 +191,7 @@ class Lookups:
         answers: list[_Answer] = [(None, ())] * len(questions)
         for names, places in alike.items():
             row = next(rows)
-            standing = self._standings.get(names)
-            if standing is not None and standing.revisions == row[:6]:
-                self._callers.hit(standing.caller, len(places))
-                self._buckets.hit(standing.bucket, len(places))
-            else:
-                standing = None
+            standing = self._current(names, row, len(places))
             answers[places[0]] = standing, row
             for place in places[1:]:
                 answers[place] = standing, row if statement is _WHO else next(rows)
@@ -174,10 +201,8 @@ class Lookups:
         """Who asks and of what, remembered for those who ask the same at the same revisions; None
         when the bucket was deleted and made anew since: the row's version is of the old one.
         """
-        known = self._standings.get((question.access_key, question.bucket))
-        if known is not None and known.revisions == row[:6]:  # by another request of the batch
-            self._callers.hit(known.caller)
-            self._buckets.hit(known.bucket)
+        known = self._current((question.access_key, question.bucket), row, 1)
+        if known is not None:  # by another request of the batch
             return known
         caller: Caller | None = None
         bucket: BucketView | None = None

@@ -33,7 +33,7 @@ BEGIN
                OR shares_quota(b.tenant_id, b.container_name) IS TRUE
         INTO holds, versioning, limited
         FROM bucket b
-        CROSS JOIN LATERAL (SELECT * FROM tenant WHERE id = b.tenant_id OFFSET 0) o
+        CROSS JOIN LATERAL (SELECT revision, quota_bytes, quota_objects FROM tenant WHERE id = b.tenant_id OFFSET 0) o
         LEFT JOIN caller_revisions(decision ->> 'key') c ON true
         WHERE b.id = (decision ->> 'bucket')::uuid;
     ELSIF decision ? 'bucket_revision' THEN

@@ -28,7 +28,7 @@ RETURNS TABLE (key_revision bigint, user_revision bigint, tenant_revision bigint
     FROM (SELECT revision, user_id FROM access_key WHERE id = the_key
           UNION ALL
           SELECT revision, user_id FROM delegated_credential(the_key) WHERE strpos(the_key, ':') > 0) k,
-         LATERAL (SELECT * FROM account_user WHERE id = k.user_id OFFSET 0) u
+         LATERAL (SELECT revision, tenant_id FROM account_user WHERE id = k.user_id OFFSET 0) u
     OFFSET 0
 $$;
 
@@ -74,7 +74,7 @@ CREATE OR REPLACE FUNCTION %I(asked json) RETURNS TABLE (
            CASE WHEN pg_column_size(v.parts) > 8000 THEN '[]' ELSE v.parts::text END,
            v.storage_class, v.storage_policy,
            CASE WHEN v.acl IS NULL AND v.owner_id IS NULL AND v.lock_mode IS NULL AND v.tiering IS NULL
-                     AND NOT v.lock_hold AND v.replication IS NULL AND v.encryption IS NULL
+                     AND v.lock_hold IS NOT TRUE AND v.replication IS NULL AND v.encryption IS NULL
                      AND v.hold_changed_at IS NULL THEN NULL
            ELSE concat(
                '{"acl":', coalesce(to_json(v.acl), 'null'),

@@ -19,6 +19,7 @@ from uuid import UUID
 from objstore_core.base import clock
 from objstore_core.base.errors import QuorumNotMet, SegmentClosed
 from objstore_core.base.failpoints import declare
+from objstore_core.base.io import load
 from objstore_core.base.io.malloc import page_aligned
 from objstore_core.base.observability import metrics
 from storage_nodes.formats.pack_format import (
@@ -180,13 +181,16 @@ class Pack:
 
     def _pump(self) -> None:
         """Send the next group in two turns, if nothing is in its way: whoever asks until then joins
-        it, those included whose time comes with the next turn.
+        it, those included whose time comes with the next turn. A lone request's group goes at once.
         """
         if self._is_scheduled or not self._gathered:
             return
         if self._pending and self._pending[-1].durable < self._quorum:
             return
         if any(c.queued_bytes > BACKLOG_BYTES for c in self._copies if not c.is_closed):
+            return
+        if load.is_alone and len(self._gathered) == 1:
+            self._send()
             return
         self._is_scheduled = True
         self._loop.call_soon(self._loop.call_soon, self._send)

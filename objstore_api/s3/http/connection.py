@@ -33,6 +33,7 @@ from objstore_api.s3.http.exchange import (
     Refusal,
     http_scope,
 )
+from objstore_core.base.io import load
 
 # Bytes that bring the parser to no end: of a head, of trailers, of a chunk's extensions.
 HEAD_BYTES = 64 << 10
@@ -235,11 +236,13 @@ class Connection(asyncio.Protocol):
     def over(self, exchange: Exchange, last: bytes = b"") -> None:
         """An answer ends with these bytes: the next request's turn, or the connection's end."""
         self.answering = None
+        is_alone = load.is_alone
+        load.end_request()
         self._since = self.loop.time()
         is_last = (self._is_eof or self._is_broken) and not self._waiting
         goes_on = exchange.keeps_alive and exchange.is_whole and not (is_last or self.is_stopping)
         may_wait = goes_on and not self._waiting and len(last) <= LATER_BYTES
-        if may_wait and exchange.scope["method"] in _READS:
+        if may_wait and not is_alone and exchange.scope["method"] in _READS:
             self._connections.write_later(self, last)
         elif last:
             self.transport.write(last)
@@ -315,6 +318,7 @@ class Connection(asyncio.Protocol):
 
     def _answer(self, exchange: Exchange) -> None:
         self.answering = exchange
+        load.begin_request(id(self))
         exchange.task = self.loop.create_task(exchange.run(self._connections.application))
 
     def _keep(self, data: bytes) -> None:

@@ -14,6 +14,7 @@ from collections.abc import Awaitable, Callable, Hashable, Sequence
 from typing import Generic, TypeVar
 
 from objstore_core.base.errors import SlowDown
+from objstore_core.base.io import load
 
 Item = TypeVar("Item")
 Answer = TypeVar("Answer")
@@ -85,7 +86,7 @@ class Coalescer(Generic[Item, Answer]):
         try:
             while self._waiting:
                 for _ in range(self._turns):
-                    if self._waiting >= self._send_from:
+                    if self._waiting >= self._send_from or (load.is_alone and self._waiting == 1):
                         break
                     await asyncio.sleep(0)
                 if batch := self._take():

@@ -86,6 +86,7 @@ class Lanes:
         """
 
         async def work(held: _Held) -> list[Row]:
+            held.prepared.unwatch()
             cursor = held.cursor
             async with asyncio.timeout(self._timeout_s):
                 await cursor.execute(sql.encode(), params)
@@ -136,6 +137,7 @@ class Lanes:
         except _ConnectionLost as lost:
             raise DatabaseUnavailable() from lost.__cause__
         try:
+            held.prepared.unwatch()
             connection = held.connection
             held.was_cut_short = False
             try:
@@ -264,12 +266,16 @@ class _Held:
     def __init__(self, connection: _Connection) -> None:
         self.connection = connection
         self.cursor = connection.cursor()
-        self.prepared = Prepared(connection)
+        self.prepared = Prepared(connection, keeps_watching=True)
         self.idle_since = monotonic()
         self.is_broken = False
         self.uses = 0
         self.was_cut_short = False
         connection.add_notice_handler(self._notice)
+
+    def close(self) -> None:
+        self.prepared.unwatch()
+        self.connection.pgconn.finish()
 
     def is_usable(self) -> bool:
         if self.is_broken or self.connection.closed:
@@ -317,7 +323,7 @@ class _Lane:
             if held.is_usable():
                 return held
             self._room += 1
-            await _close(held.connection)
+            held.close()
         self._room -= 1
         try:
             made: _Held = await self._connect()
@@ -328,11 +334,11 @@ class _Lane:
         return made
 
     async def give_back(self, held: _Held) -> None:
-        status = held.connection.info.transaction_status
+        status = held.connection.pgconn.transaction_status
         if held.is_broken or self._is_closed or status != TransactionStatus.IDLE:
             self._room += 1
             self._wake()
-            await _close(held.connection)
+            held.close()
             return
         held.idle_since = monotonic()
         self._idle.append(held)
@@ -349,13 +355,13 @@ class _Lane:
                 self._closer = asyncio.get_running_loop().call_later(left_s, self._close_unused)
                 return
             self._room += 1
-            self._idle.pop(0).connection.pgconn.finish()
+            self._idle.pop(0).close()
 
     async def drop_idle(self) -> None:
         """Close what nobody uses; who needs one gets a new one."""
         while self._idle:
             self._room += 1
-            await _close(self._idle.pop().connection)
+            self._idle.pop().close()
 
     async def close(self) -> None:
         self._is_closed = True

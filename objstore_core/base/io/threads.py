@@ -12,9 +12,9 @@ from __future__ import annotations
 
 import asyncio
 import threading
+from collections import deque
 from collections.abc import Callable
 from dataclasses import dataclass
-from queue import SimpleQueue
 from typing import Any, TypeVar
 
 Result = TypeVar("Result")
@@ -52,7 +52,10 @@ class Hands:
         # What was given up and has not come back.
         self._overdue: set[asyncio.Future[Any]] = set()
         self._loop: asyncio.AbstractEventLoop | None = None
-        self._work: SimpleQueue[_Work | None] = SimpleQueue()
+        self._work: deque[_Work] = deque()
+        # Each idle thread waits on a lock of its own: a shared queue wakes two for one call.
+        self._idle: list[threading.Lock] = []
+        self._lock = threading.Lock()
         self._threads = 0
         # Counted on the loop's thread only.
         self._busy = 0
@@ -70,7 +73,10 @@ class Hands:
             self._loop = asyncio.get_running_loop()
         answer: asyncio.Future[Result] = self._loop.create_future()
         self._busy += 1
-        self._work.put((answer, call, arguments))
+        with self._lock:
+            self._work.append((answer, call, arguments))
+            if self._idle:
+                self._idle.pop().release()
         if self._busy > self._threads and self._threads < self._count:
             self._threads += 1
             serving = threading.Thread(
@@ -89,13 +95,26 @@ class Hands:
 
     def close(self) -> None:
         """Let the threads go when they have done what was asked for. Does not wait."""
-        self._is_closed = True
-        for _ in range(self._threads):
-            self._work.put(None)
+        with self._lock:
+            self._is_closed = True
+            while self._idle:
+                self._idle.pop().release()
+
+    def _take(self, wake_up: threading.Lock) -> _Work | None:
+        """Wait for the next work; None once the pool is closed and has none left."""
+        while True:
+            with self._lock:
+                if self._work:
+                    return self._work.popleft()
+                if self._is_closed:
+                    return None
+                self._idle.append(wake_up)
+            wake_up.acquire()
 
     def _serve(self, loop: asyncio.AbstractEventLoop) -> None:
-        take, tell = self._work.get, loop.call_soon_threadsafe
-        while (work := take()) is not None:
+        wake_up, tell = threading.Lock(), loop.call_soon_threadsafe
+        wake_up.acquire()
+        while (work := self._take(wake_up)) is not None:
             answer, call, arguments = work
             try:
                 # Reads given up for a quicker drive would keep a slow one from ever catching up.

@@ -82,6 +82,13 @@ def commit(kind, bucket=1, conditions=None, **fields):
     return f"SELECT 1 FROM {call} WHERE outcome = 'done'", Jsonb(batch)
 
 
+def lone(kind, bucket=1):
+    batch = commit(kind, bucket)[1].obj
+    place = f", '{ONE}', 1, 0, 1" if kind == "put" else ""
+    statement = f"SELECT 1 FROM commit_lone_{kind}(%s, %s, NULL{place}) WHERE outcome = 'done'"
+    return statement, Jsonb(batch["bodies"][0]), Jsonb(batch["decisions"][0])
+
+
 def find(function, version=None):
     asked = [{"a": "KEY1", "b": "bucket1", "k": ["k1"], "v": [version and str(version)]}]
     return f"SELECT * FROM {function}(%s)", Json(asked)
@@ -90,6 +97,11 @@ def find(function, version=None):
 STATEMENTS = {
     "find_who": find("find_who"),
     "find_current": find("find_current"),
+    "find_one": ("SELECT * FROM find_one(%s, %s, %s)", "KEY1", "bucket1", "k1"),
+    "lone put": lone("put"),
+    "lone overwrite": lone("put", 2),
+    "lone delete": lone("delete", 2),
+    "lone delete marker": lone("delete"),
     "find by id": find("find_any", ONE),
     "find null": find("find_any", NULL),
     "find_rest": ("SELECT * FROM find_rest(%s)", ONE),

@@ -17,9 +17,10 @@ from objstore_core.base.io import bridge
 from objstore_core.base.isolation import PACKAGES
 
 # Calls of our own functions, for the root's key and for a user's.
-CALLS = {("PUT", "root"): 187, ("GET", "root"): 127, ("PUT", "user"): 191, ("GET", "user"): 130}
+CALLS = {("PUT", "root"): 187, ("GET", "root"): 128, ("PUT", "user"): 191, ("GET", "user"): 131}
 # Statements that PostgreSQL executes, including those inside functions.
-STATEMENTS = {"PUT": 4, "GET": 1}
+# A single row has more of them than a batch, but simpler ones.
+STATEMENTS = {("PUT", "batch"): 4, ("PUT", "lone"): 9, ("GET", "lone"): 1}
 
 
 def request(api, bucket, method):
@@ -78,8 +79,12 @@ def statements_of(url, statement, parameters):
     return [" ".join(plan.partition("Query Text:")[2].split())[:100] for plan in plans]
 
 
-@pytest.mark.parametrize("method", STATEMENTS)
-def test_sql_statements_stay_within_their_budget(api, bucket, module_database, monkeypatch, method):
+@pytest.mark.parametrize(("method", "path"), STATEMENTS)
+def test_sql_statements_stay_within_their_budget(
+    api, bucket, module_database, monkeypatch, method, path
+):
+    if path == "batch":
+        monkeypatch.setattr("objects.metadata.commits._lone_call", lambda row: None)
     request(api, bucket, "PUT")
     statements, call = [], Lanes.call
 
@@ -90,4 +95,4 @@ def test_sql_statements_stay_within_their_budget(api, bucket, module_database, m
     monkeypatch.setattr(Lanes, "call", counted)
     request(api, bucket, method)
 
-    assert 0 < len(statements) <= STATEMENTS[method], "\n".join(statements)
+    assert 0 < len(statements) <= STATEMENTS[method, path], "\n".join(statements)
