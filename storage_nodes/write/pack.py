@@ -145,6 +145,15 @@ class Pack:
             self._pump()
         return answer
 
+    def close_full(self) -> None:
+        """Close it for lack of room. A burst that fills it is sent first: refused, the same burst
+        would fill each following pack too, and never be written.
+        """
+        if self._reserved > self._tail:
+            while self._gathered:
+                self._send()
+        self.close("full")
+
     def close(self, why: str) -> None:
         """Take no more. What was sent is still answered; what was only gathered is refused."""
         if self.is_closing:

@@ -208,7 +208,7 @@ class Packs:
             if pack is not None:
                 if pack.takes(length):
                     return pack
-                pack.close("full")  # the spare, if there is one, takes its place
+                pack.close_full()  # the spare, if there is one, takes its place
                 continue
             if lane.opening is None:
                 self._open_soon(lane, policy_name, quorum)

@@ -190,6 +190,12 @@ async def test_a_full_segment_is_sealed_and_followed_by_another(bench: Bench) ->
     assert bench.row(first).size == bench.row(first).confirmed[0]  # type: ignore[index]
 
 
+async def test_a_burst_larger_than_a_segment_is_written(bench: Bench) -> None:
+    stored = await asyncio.gather(*(bench.settled(b"a" * 300_000) for _ in range(20)))
+
+    assert len({(one.segment_id, one.offset) for one in stored}) == 20
+
+
 async def test_a_nearly_full_segment_has_its_successor_ready(bench: Bench) -> None:
     first = await bench.settled(b"a" * 800_000)
     second = await bench.settled(b"b" * 1000)

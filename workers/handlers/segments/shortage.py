@@ -32,7 +32,7 @@ from workers.runtime.context import Context
 
 # Within this time, every reader has leased the deleted segments that it needs, and closed the rest.
 READERS_S = 1.5
-REWRITE_S = 0.7
+REWRITE_S = 1.3
 JOURNAL_S = 5.0
 COMPACT_BELOW = 0.9
 # Uploads that share a segment have committed by then.
