@@ -72,9 +72,8 @@ async def place(
         entry = replace(entry, owner=metadata.get(f"{entry.kind}-uuid", "").lower())
     if prefix not in entry.prefixes:
         is_exclusive = await _claim(warehouse, entry, prefix)
-        if base and not is_exclusive:
-            folders = file_folders(bucket, metadata, prefix)
-            is_exclusive = await replacing.accounts_for(warehouse, base, metadata, folders)
+        if base and entry.is_exclusive and not is_exclusive:
+            is_exclusive = await replacing.accounts_for(warehouse, entry, base, metadata)
         entry = replace(entry, is_exclusive=entry.is_exclusive and is_exclusive)
     if entry.prefixes[:1] != (prefix,):
         former = await _still_needed(warehouse, entry, metadata, used) if entry.prefixes else []

@@ -9,7 +9,7 @@ from msgspec.structs import replace
 
 from objects.access.requester import Requester
 from objects.store import Store
-from objstore_core.base.errors import InternalError, InvalidRequest, StoreError
+from objstore_core.base.errors import InvalidRequest
 from objstore_core.tenants.table_credentials import TableCredentials
 from objstore_features.iceberg import locations, names, purging, vending
 from objstore_features.iceberg.files import Json
@@ -99,12 +99,7 @@ async def purge(store: Store, who: Requester, bucket: str, name: Name) -> None:
         return loaded
 
     warehouse, _, entry, metadata = await change(store, who, bucket, edit)
-    for prefix in entry.prefixes:
-        try:
-            await purging.empty(warehouse, entry, metadata, prefix)
-        except StoreError as error:
-            message = f"The table was dropped, but files remain in {prefix}: {error.message}"
-            raise InternalError(message) from error
+    await purging.delete_files(warehouse, entry, metadata)
 
 
 async def _loaded(warehouse: Warehouse, name: Name, entry: Entry) -> Loaded:

@@ -73,7 +73,9 @@ def test_no_name_makes_earlier_files_the_tables(create, rest, s3, bucket):
 @pytest.mark.parametrize(
     ("earlier", "written", "status"),
     [
-        ([], ["data/1"], 204),
+        ([], [], 204),
+        ([], ["data/1"], 400),
+        ([], ["metadata/other.avro"], 400),
         ([], ["data/1", "data/2"], 400),
         ([], ["x"], 400),
         (["data/1"], [], 400),
@@ -94,6 +96,29 @@ def test_a_replacement_owns_its_new_location_if_it_accounts_for_the_files(
     rest("DELETE", f"{TABLES}/t", expect=status, purgeRequested="true")
 
     assert (count(s3, bucket, "new/") == 0) == (status == 204)
+
+
+@pytest.mark.parametrize("is_damaged", [False, True])
+def test_a_replacement_owns_the_files_that_its_manifests_name(
+    catalog, create, rest, s3, bucket, is_damaged
+):
+    create("t")
+    at = f"s3://{bucket}/new"
+    writer = catalog.create_table("sales.writer", SCHEMA, at)
+    first = writer.metadata_location
+    writer.append(rows(1))
+    catalog.drop_table("sales.writer")
+    for location in (first, writer.metadata_location):
+        s3.delete_object(Bucket=bucket, Key=key_of(location))
+    listed = writer.current_snapshot().manifest_list
+    if is_damaged:
+        s3.put_object(Bucket=bucket, Key=key_of(listed), Body=b"Obj\x01damaged")
+    updates = [action("set-location", location=at), *append(1, manifest_list=listed)]
+    rest("POST", f"{TABLES}/t", {"updates": updates})
+
+    rest("DELETE", f"{TABLES}/t", expect=400 if is_damaged else 204, purgeRequested="true")
+
+    assert count(s3, bucket, "new/") == (4 if is_damaged else 0)
 
 
 def test_rights_to_tables_are_enough_for_trinos_empty_locations(catalog, endpoint, api, s3, bucket):

@@ -157,3 +157,17 @@ def test_a_purge_without_a_recorded_owner_keeps_what_may_be_anothers(
 
     left = [one["Key"] for one in s3.list_objects_v2(Bucket=bucket, Prefix=folder)["Contents"]]
     assert left == [f"{folder}/data/earlier.parquet", f"{folder}/later.csv"]
+
+
+def test_a_purge_without_a_recorded_owner_deletes_data_that_is_older_than_the_metadata(
+    catalog, s3, bucket, forget_owners
+):
+    s3.put_object(Bucket=bucket, Key="t/data/earlier.parquet")
+    with catalog.create_table_transaction("sales.t", SCHEMA, f"s3://{bucket}/t") as staged:
+        staged.append(rows(1))
+    forget_owners()
+
+    catalog.purge_table("sales.t")
+
+    left = s3.list_objects_v2(Bucket=bucket, Prefix="t/")["Contents"]
+    assert [one["Key"] for one in left] == ["t/data/earlier.parquet"]
