@@ -157,12 +157,15 @@ class ReplicationConfiguration(Document):
 
     def backfill_since(self, before: ReplicationConfiguration | None) -> set[str]:
         """The destinations that these rules may send existing objects to, and `before` did not."""
+        wanted = {rule.destination for rule in self.rules if rule.enabled and rule.existing_objects}
+        return wanted & self.rescoped_since(before)
+
+    def rescoped_since(self, before: ReplicationConfiguration | None) -> set[str]:
+        """The destinations for which these rules may select other objects than `before` did."""
         return {
-            rule.destination
-            for rule in self.rules
-            if rule.enabled
-            and rule.existing_objects
-            and (before is None or before._scope(rule.destination) != self._scope(rule.destination))
+            one
+            for one in self.destinations
+            if before is None or before._scope(one) != self._scope(one)
         }
 
     def _scope(self, destination: str) -> list[object]:

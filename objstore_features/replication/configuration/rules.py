@@ -27,7 +27,7 @@ from objstore_features.replication.access.permissions import INTERNAL, Permissio
 from objstore_features.replication.access.principal import is_author
 from objstore_features.replication.models import Link
 from objstore_features.replication.peers import claims
-from objstore_features.replication.transfers import backlog, links
+from objstore_features.replication.transfers import backlog, links, table_files
 
 # Gets the present rules under the bucket's lock, and raises to prevent the change.
 Precondition = Callable[[ReplicationConfiguration | None], None]
@@ -92,6 +92,8 @@ def _replace(
             # `backlog.start` holds a lock, so of two tenants only one can claim a destination.
             claims.check(Link.objects.create(bucket_id=bucket.id, destination=arn, remote=remote))
         backfill = rules.backfill_since(before) if rules else set()
+        if rules and (with_catalog := table_files.destinations(bucket, rules)):
+            backfill |= with_catalog & rules.rescoped_since(before)
         # Finds existing objects, and clears the status of what is no longer to be sent.
         if removed or backfill:
             backlog.resync(bucket.id, backfill)

@@ -9,6 +9,7 @@ from django.db import transaction
 from objstore_core.django_helpers import statements
 from objstore_features.replication.models import Link, Resync, Tombstone
 from objstore_features.replication.transfers import backlog
+from objstore_features.replication.transfers.table_files import TableFiles
 
 PAGE = 200
 # With this rank, a page starts after all versions of its key.
@@ -27,9 +28,13 @@ _VERSIONS = """
 _RESYNC = "SELECT resync_version(id, %s::uuid[]) FROM unnest(%s::uuid[]) id"
 
 
-@transaction.atomic
 def step(request: Resync, key: str, rank: int) -> tuple[str, int] | None:
     """Resync the versions after a position. Returns the next position, or None at the end."""
+    return _step(request, key, rank, TableFiles(request))
+
+
+@transaction.atomic
+def _step(request: Resync, key: str, rank: int, tables: TableFiles) -> tuple[str, int] | None:
     bucket_id = request.bucket_id
     rows = statements.rows(_VERSIONS, bucket_id, [key], rank, PAGE)
     if not rows:
@@ -45,6 +50,7 @@ def step(request: Resync, key: str, rank: int) -> tuple[str, int] | None:
         if link.destination in request.backfill or not link.is_tracked
     ]
     statements.rows(_RESYNC, backfill, ids)
+    tables.queue([(row[0], row[1]) for row in rows])
     return rows[-1][1], rows[-1][2]
 
 

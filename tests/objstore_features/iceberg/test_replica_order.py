@@ -83,3 +83,35 @@ def test_an_existing_catalog_waits_for_files_that_are_queued_after_it(
     comparison.delete()
     replicating.run(bucket)
     assert changes_in_catalog(target) == 3
+
+
+@pytest.mark.parametrize(("prefix", "data_files"), [("", 2), ("sales/", 1)])
+def test_a_rule_that_sends_the_catalog_also_sends_its_tables_existing_files(
+    target, orders, api, s3, bucket, prefix, data_files
+):
+    s3.put_object(Bucket=bucket, Key="sales/unrelated.parquet")
+    replicating.link(api, bucket, (target, {"prefix": prefix}))
+    orders.append(rows(2))
+
+    replicating.run(bucket)
+
+    assert replicating.versions(target).filter(key__endswith=".parquet").count() == data_files
+    assert changes_in_catalog(target) == (0 if prefix else 4)
+
+
+def test_deleting_an_unsendable_version_releases_the_catalog(
+    target, catalog, failing, api, s3, bucket
+):
+    replicating.link(api, bucket, (target, {}))
+    catalog.create_table("sales.t", SCHEMA).append(rows(1))
+    replicating.run(bucket)
+    [failure] = api.get(f"buckets/{bucket}/replication/failures").json()["results"]
+    assert changes_in_catalog(target) == 2
+
+    named = {"Bucket": bucket, "Key": failure["key"]}
+    s3.delete_object(**named, VersionId=s3.head_object(**named)["VersionId"])
+    failing.clear()
+    replicating.run(bucket)
+
+    assert changes_in_catalog(target) == 3
+    assert not replicating.versions(target).filter(key=failure["key"]).exists()
