@@ -8,6 +8,7 @@ from __future__ import annotations
 
 import logging
 import math
+import os
 import select
 import signal
 import socket
@@ -18,6 +19,7 @@ from contextlib import suppress
 from queue import Empty, SimpleQueue
 from uuid import UUID
 
+from django.conf import settings
 from django.db import Error, connection
 
 from objects import blocking
@@ -56,6 +58,7 @@ class Worker:
         self._limits, self._on_done = limits, on_done
         self._lock = threading.Lock()
         self._running: dict[UUID, str] = {}
+        self._deadlines: dict[UUID, float] = {}
         # The inboxes of idle threads. The newest is used first, so that the others can expire.
         self._idle: list[SimpleQueue[UUID]] = []
         self._family_started_at: dict[str, float] = {}
@@ -64,6 +67,16 @@ class Worker:
     @property
     def is_busy(self) -> bool:
         return bool(self._running)
+
+    def exit_if_hung(self) -> None:
+        """End the process if a job is over its time limit, since a thread cannot be stopped.
+
+        The job would otherwise keep its lease and its place in the pool for ever.
+        """
+        for job_id, deadline in self._deadlines.copy().items():
+            if clock.monotonic() > deadline:
+                log.error("Job exceeded its time limit; worker exits", extra={"job": str(job_id)})
+                os._exit(1)
 
     def start_jobs(self) -> bool:
         """Give the job types turns in their pools. Returns whether any job was waiting."""
@@ -80,6 +93,8 @@ class Worker:
                 handler_of(family)  # here, because concurrent imports can deadlock
                 self._family_started_at[family] = self._pool_started_at[pool] = clock.monotonic()
                 counts[pool] += 1
+                if not FAMILIES[family].external:  # Celery does not limit external jobs either
+                    self._deadlines[job_id] = now + settings.CELERY_TASK_TIME_LIMIT
                 self._start(job_id, pool)
         return bool(waiting)
 
@@ -100,6 +115,7 @@ class Worker:
                 log.exception("Job could not be started", extra={"job": str(job_id)})
                 threading.Event().wait(_RETRY_S)
             with self._lock:
+                self._deadlines.pop(job_id, None)
                 del self._running[job_id]
                 self._idle.append(inbox)
             self._on_done()
@@ -127,6 +143,7 @@ def serve(limits: Mapping[str, int]) -> None:
     worker = Worker(limits, lambda: wake.send(b"!"))
     idle = activation.IdleTimer(min(config().cluster.idle_s, MAX_IDLE_S))
     while not stopping.is_requested():
+        worker.exit_if_hung()
         try:
             wait_s = GROW_AFTER_S if worker.start_jobs() else _POLL_S
         except Error as error:

@@ -2,6 +2,9 @@
 
 import threading
 
+import pytest
+from django.test import override_settings
+
 from objstore_core.jobs.models import JobDone
 from objstore_core.jobs.step import Step
 from tests.support.local_store import wait_for
@@ -34,3 +37,28 @@ def test_a_full_pool_holds_up_only_its_own_jobs(database, monkeypatch):
             release.set()
         wait_for(lambda: is_done(later), "the waiting job")
         wait_for(lambda: all(one.name != "job" for one in threading.enumerate()), "idle threads")
+
+
+@pytest.mark.parametrize(
+    ("limit_s", "external", "expected"), [(-1, False, [1]), (-1, True, []), (7000, False, [])]
+)
+def test_a_job_over_its_time_limit_ends_the_worker(
+    database, monkeypatch, limit_s, external, expected
+):
+    release, exits = threading.Event(), []
+    monkeypatch.setattr(direct, "THREAD_IDLE_S", 0)
+    monkeypatch.setattr(direct, "run_delivered", lambda _: release.wait(60))
+    monkeypatch.setattr(direct.os, "_exit", exits.append)
+    worker = direct.Worker({"external": 1, "storage": 1}, lambda: None)
+    with (
+        family("hung", lambda *_: iter(()), external=external) as hung,
+        override_settings(CELERY_TASK_TIME_LIMIT=limit_s),
+    ):
+        owe(hung)
+        Dispatcher.direct().round()
+        worker.start_jobs()
+        worker.exit_if_hung()
+        release.set()
+        wait_for(lambda: not worker.is_busy, "the end of the job")
+    worker.exit_if_hung()
+    assert exits == expected
