@@ -16,7 +16,7 @@ from uuid import UUID
 from objects.maintenance import rewrite
 from objstore_core.base import clock
 from objstore_core.base.config import config
-from objstore_core.base.errors import DriveFull, StoreError
+from objstore_core.base.errors import StoreError
 from objstore_core.django_helpers import statements
 from objstore_core.jobs.catalogue import COLLECT, COMPACT, ENCODE, JOURNAL, Family
 from objstore_core.jobs.enqueue import enqueue
@@ -37,10 +37,17 @@ JOURNAL_S = 5.0
 COMPACT_BELOW = 0.9
 # Uploads that share a segment have committed by then.
 RESTED_S = 1.0
+# A search for sparse segments that took several rounds stays valid this long, if no object changes.
+SEARCH_VALID_S = 300.0
 _START = UUID(int=0)
 
 _IS_PAUSED = "SELECT paused FROM job_family WHERE name = %s"
 _IS_ENCODING = "SELECT true FROM job WHERE family = 'encode' AND state = 'leased' AND attempts = 1"
+_LAST_CHANGE = "SELECT last_value + is_called::integer FROM version_seq"
+_WAS_SEARCHED = """
+SELECT true FROM job_done WHERE family = 'reclaim' AND cursor #>> '{}' = %s
+   AND finished BETWEEN now() - make_interval(secs => %s) AND now() LIMIT 1
+"""
 _STAGED = """
 state = 'sealed' AND layout = 'replicated' AND starts_with(storage_policy, 'ec-')
 AND drives && %s::integer[] AND id::text NOT IN (
@@ -70,9 +77,16 @@ SELECT true FROM retired_layout r JOIN segment s ON s.id = r.segment_id
 
 
 def relieve(cursor: str | None, context: Context) -> Iterator[Step]:
-    """Run rounds until no drive is short of space, or nothing more can be freed."""
+    """Run rounds until no drive is short of space, or nothing more can be freed.
+
+    The cursor has the position of the search for sparse segments, and the last change before it
+    began. Without a position, the search is complete.
+    """
     wait_if_held()
-    after, done = UUID(cursor) if cursor else _START, 0
+    position, _, change = (cursor or str(_START)).partition("/")
+    if not position:
+        return
+    after, done = UUID(position), 0
     began = statements.one("SELECT created FROM job WHERE id = %s", context.job_id)
     while not _is_paused(COLLECT):
         here = storage()
@@ -81,15 +95,20 @@ def relieve(cursor: str | None, context: Context) -> Iterator[Step]:
         work = _Round(here, short, context, began)
         work.bury()
         work.encode()
-        after = work.compact(after)
+        if not (is_continued := after != _START):
+            change = str(statements.one(_LAST_CHANGE))
+        if is_continued or not statements.one(_WAS_SEARCHED, f"/{change}", SEARCH_VALID_S):
+            after = work.compact(after)
         is_encoding = statements.one(_IS_ENCODING)
         work.free()
         if not work.has_progressed and after == _START:
             if not is_encoding:
+                if is_continued:
+                    yield Step(done=done + 1, cursor=f"/{change}")
                 return
             time.sleep(REWRITE_S)
         done += 1
-        yield Step(done=done, cursor=str(after))
+        yield Step(done=done, cursor=f"{after}/{change}")
 
 
 @dataclass
@@ -113,8 +132,9 @@ class _Round:
         """Here, because their own jobs may be backing off or waiting for a worker."""
         until = clock.monotonic() + REWRITE_S
         for row in () if _is_paused(ENCODE) else layouts.segments(_STAGED, self.short):
-            with suppress(NotYet, DriveFull):  # its own job tries again
+            with suppress(NotYet, StoreError, OSError):  # its own job tries again, and reports it
                 list(encode.encode(str(row.id), None, self.context))
+            self.context.check()
             if clock.monotonic() > until:
                 break
 

@@ -1,17 +1,21 @@
 """A shortage of space cuts grace periods short, but spares what anything still needs."""
 
+from unittest.mock import Mock
+
 import pytest
 
 from objects.maintenance import rewrite
 from objstore_core.base.config import override
-from objstore_core.base.errors import DriveFull
+from objstore_core.base.errors import DriveFull, NodeUnreachable
+from objstore_core.jobs.catalogue import RECLAIM
 from objstore_core.jobs.models import JobFamily
-from storage_nodes.maintenance import layouts
+from storage_nodes.maintenance import encoder, layouts
 from tests.support.coded import payload_of
 from tests.support.drives import ask, big, forget
 from tests.support.sparse import coded_packs, leave
-from tests.support.work import perform
+from tests.support.work import owe, perform
 from workers.handlers.segments import encode, reclaim, shortage
+from workers.runtime.runner import run_job
 
 
 @pytest.fixture(autouse=True)
@@ -89,3 +93,27 @@ def test_an_encode_without_enough_space_takes_none_and_is_not_repeated_for_ever(
         perform(encode.encode, pack.id)
     assert len(drives.files()) == 3
     assert relieve(drives) == [pack.id] * 3
+
+
+def test_a_failing_encode_does_not_keep_deleted_data(drives, monkeypatch):
+    pack = big(drives)
+    deleted(drives)
+    monkeypatch.setattr(encoder, "write", Mock(side_effect=NodeUnreachable()))
+    assert relieve(drives) == [pack.id] * 3
+
+
+def test_a_long_search_is_repeated_only_after_a_change(drives, monkeypatch):
+    big(drives)
+    relieve(drives)
+    monkeypatch.setattr(shortage, "REWRITE_S", -1)  # one page in each round
+    monkeypatch.setattr(rewrite, "sparse", search := Mock(wraps=rewrite.sparse))
+
+    def searches():
+        search.reset_mock()
+        assert run_job(owe(RECLAIM, "shortage")) == "done"
+        return search.called
+
+    assert searches()
+    assert not searches()
+    ask("SELECT nextval('version_seq')")
+    assert searches()
