@@ -12,7 +12,6 @@ from dataclasses import dataclass, field
 
 from cryptography.exceptions import InvalidTag
 from cryptography.hazmat.primitives.ciphers.aead import AESGCM
-from cryptography.hazmat.primitives.kdf.scrypt import Scrypt
 
 from objstore_core.base.errors import BadFormat
 
@@ -35,7 +34,8 @@ class DerivedKey:
         salt = salt or os.urandom(_SALT)
         # Keyboards differ in how they compose accented letters.
         normalized = unicodedata.normalize("NFC", passphrase).encode()
-        return cls(salt, Scrypt(salt=salt, length=32, n=2**17, r=8, p=1).derive(normalized))
+        key = hashlib.scrypt(normalized, salt=salt, n=2**17, r=8, p=1, maxmem=2**28, dklen=32)
+        return cls(salt, key)
 
     def encrypt(self, files: Mapping[str, str]) -> str:
         """The text of an export of `files`."""

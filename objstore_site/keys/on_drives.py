@@ -22,6 +22,7 @@ from objstore_core.base.notices import Notice
 from objstore_site.hosts import membership
 from objstore_site.keys import export_format, exporting, passphrase
 from objstore_site.keys.export_format import DerivedKey
+from objstore_site.preparation import ahead
 from objstore_site.server.contents import DRIVE
 from objstore_site.startup.missing_home import KEYS_FILE
 from storage_nodes.node.identity import IDENTITY
@@ -64,7 +65,7 @@ def maintain(config: Config, drives: Sequence[Path]) -> Notice | None:
         return _warning(config, drives, "To keep them on the drives, add `--keys-on-drives on`.")
     secret = _secret(config, is_new=True)
     if secret and (known is None or check != _check(known, secret)):
-        known = DerivedKey.of(secret)
+        known = ahead.result(DerivedKey.of, secret)
         stored = {"salt": known.salt.hex(), "key": known.key.hex(), "check": _check(known, secret)}
         try:
             replace_durably(_remembered_file(config), json.dumps({"version": 1, **stored}) + "\n")

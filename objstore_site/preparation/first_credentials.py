@@ -3,7 +3,6 @@
 from __future__ import annotations
 
 import secrets
-from concurrent.futures import Future, ThreadPoolExecutor
 
 from django.contrib.auth.hashers import make_password
 from django.contrib.auth.models import User
@@ -16,19 +15,10 @@ from objstore_core.tenants.models import AccessKey, Role, Tenant
 from objstore_features.namespace.models import Namespace
 from objstore_site.local import credentials
 from objstore_site.local.home import Home
+from objstore_site.preparation import ahead
 
 ACTOR = "make run"
 ADMIN = "admin"
-
-_hashes: dict[str, Future[str]] = {}
-
-
-def hash_ahead(current: Config) -> None:
-    """Hash a given password on another core, while a first start creates the schema."""
-    if (password := current.cluster.admin_password) and not Home(current.home).credentials.exists():
-        thread = ThreadPoolExecutor(1)
-        _hashes[password] = thread.submit(make_password, password)
-        thread.shutdown(wait=False)
 
 
 def complete(current: Config, known: dict[str, str], access_key: str, secret_key: str) -> None:
@@ -134,7 +124,6 @@ def _admin(current: Config, known: dict[str, str], name: str) -> tuple[str, str]
         return "", ""  # an operator has put another in its place
     password = given or told or secrets.token_urlsafe(12)
     user = user or User(username=name, is_staff=True, is_superuser=True)
-    hashing = _hashes.pop(password, None)
-    user.password = hashing.result() if hashing else make_password(password)
+    user.password = ahead.result(make_password, password)
     user.save()
     return password, user.password

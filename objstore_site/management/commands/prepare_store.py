@@ -14,6 +14,7 @@ from importlib import import_module
 from pathlib import Path
 from typing import Any
 
+from django.contrib.auth.hashers import make_password
 from django.core.management.base import CommandParser
 from django.db import connection
 
@@ -28,6 +29,7 @@ from objstore_features.namespace.models import Namespace
 from objstore_site.cell.first_credentials import SHARED
 from objstore_site.hosts import membership, shared_settings
 from objstore_site.hosts.network import bracketed
+from objstore_site.keys.export_format import DerivedKey
 from objstore_site.local import credentials
 from objstore_site.local.drives import validate_drives
 from objstore_site.local.durability import describe_durability
@@ -35,6 +37,7 @@ from objstore_site.local.home import Home
 from objstore_site.local.nodes import register_nodes
 from objstore_site.local.stages import NEEDS_RECOVERY, Stage
 from objstore_site.preparation import (
+    ahead,
     disks,
     first_credentials,
     host,
@@ -99,7 +102,10 @@ class Command(StoreCommand):
             _warn(home, host.take_in_new_disks(current, actor=ACTOR))
             host.save(current)
         else:
-            first_credentials.hash_ahead(current)
+            if stage is Stage.COMPARE and not home.credentials.exists():
+                ahead.start(make_password, current.cluster.admin_password)
+                if not paths:  # the keys go onto drives in the home by default
+                    ahead.start(DerivedKey.of, current.cluster.secret_key)
             schema.migrate()
             if stage is Stage.COMPARE:
                 connection.ensure_connection()

@@ -15,9 +15,11 @@ from tests.support.stopped_store import PASSWORD, config_of, stopped_store
 @pytest.fixture(autouse=True)
 def derivations(monkeypatch):
     """Cheap ones. The golden export holds the real parameters."""
-    made, real = [], export_format.Scrypt
+    made, real = [], export_format.hashlib.scrypt
     monkeypatch.setattr(
-        export_format, "Scrypt", lambda **given: made.append(given) or real(**given | {"n": 2})
+        export_format.hashlib,
+        "scrypt",
+        lambda secret, **given: made.append(given) or real(secret, **given | {"n": 2}),
     )
     return made
 
