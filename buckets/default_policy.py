@@ -121,6 +121,13 @@ def review() -> None:
             policy_record.record(chosen.name, Source.AUTOMATIC, drives, actor=AUTOMATIC_ACTOR)
 
 
+def will_gain_redundancy() -> bool:
+    """Whether the store chose one copy itself, and has since been given drives for more."""
+    drives = [one for one in policy_record.drives_in_service() if one.group == DEFAULT_GROUP]
+    is_one_copy = DefaultPolicy.objects.filter(policy="rep-1", source=Source.AUTOMATIC).exists()
+    return is_one_copy and sum(one.weight > EXTRA_WEIGHT for one in drives) > 1
+
+
 def is_draining() -> bool:
     """Whether an operator is taking drives out of service."""
     return Drive.objects.filter(draining=True).exclude(state=Drive.State.REMOVED).exists()

@@ -12,10 +12,19 @@ from storage_nodes.policy import StoragePolicy
 
 
 def describe_durability(
-    policy: StoragePolicy, devices: Sequence[Hashable], *, is_one_drive_home: bool = False
+    policy: StoragePolicy,
+    devices: Sequence[Hashable],
+    *,
+    is_one_drive_home: bool = False,
+    will_gain_redundancy: bool = False,
 ) -> str:
     """A few lines about new buckets; `devices` has the device number of each drive present."""
     count = len(devices)
+    if will_gain_redundancy and count > 1:
+        return (
+            f"The default policy changes from {policy.name} once the {count} drives are online.\n"
+            "Objects gain redundancy as they are rewritten; `objstore doctor` names what has none."
+        )
     lines = [f"New buckets use {policy.name} on {counted(count, 'drive')}."]
     if count < policy.width:
         lines.append(f"That policy needs {counted(policy.width, 'drive')}: add or replace drives.")

@@ -19,7 +19,7 @@ from django.core.management.base import CommandParser
 from django.db import connection
 
 from buckets import extra_drives
-from buckets.default_policy import apply_setting
+from buckets.default_policy import apply_setting, will_gain_redundancy
 from objstore_core.base.config import Config, config
 from objstore_core.base.namespace import JOINED_FILE
 from objstore_core.django_helpers.commands import StoreCommand
@@ -139,6 +139,7 @@ class Command(StoreCommand):
                     policy(default_policy.current()),
                     disks.in_service(devices),
                     is_one_drive_home=one_drive.is_marked(home.path),
+                    will_gain_redundancy=will_gain_redundancy(),
                 )
             )
         self._prepare_credentials(current, home)

@@ -225,3 +225,11 @@ def test_drives_outside_the_home_are_not_consolidated():
     with pytest.raises(InvalidRequest, match="Only a single host"):
         consolidate(print, actor="test")
     assert default_policy.current() == "rep-2"
+
+
+def test_a_start_that_adds_erasure_coding_announces_the_change(home, single):
+    prepare()
+    assert "no redundancy" in Home(home).durability.read_text()
+    one_drive.unmark(home)
+    prepare()
+    assert "changes from rep-1" in Home(home).durability.read_text()
