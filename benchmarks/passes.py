@@ -167,7 +167,7 @@ def main() -> None:
         parser.error("--rounds and --seconds must be positive")
     keep_freed_buffers()
     try:
-        kernel = md5.kernel()
+        kernel = md5.native_kernel() or md5.kernel()
     except md5.Unusable as why:
         print(f"Digests are not batched: {why}")
         kernel = None
