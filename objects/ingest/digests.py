@@ -25,6 +25,8 @@ from objstore_core.base.io import progress
 _GATHERED = 480 << 10
 # To this while many bodies are under way: others are being hashed meanwhile.
 _CROWDED = 1 << 20
+# A lone body's digests have this much work while its segment is created or made durable.
+_QUEUED_LOADS = 5
 # What is left of a body at its end is hashed on the loop's thread below this.
 _QUICK = 16 << 10
 # A longer body may outlast its crowd, and alone in a batch its SHA-256 is half as fast.
@@ -37,7 +39,7 @@ class Hashing:
     """The digests of one body, fed piece by piece, in a `with`.
 
     The CRCs take microseconds per MiB and run where they are fed. MD5 and the SHAs run in threads,
-    up to two loads behind: each in its own while few bodies are under way, with more of them all
+    a few loads behind: each in its own while few bodies are under way, with more of them all
     in one, but for MD5, which is taken further together with theirs. SHA-256 joins it on
     processors where that is faster.
     """
@@ -150,11 +152,11 @@ class Hashing:
     async def _make_room(self) -> None:
         """Wait until another load may be handed over.
 
-        A lone body queues it behind the present one, so that its threads never wait for the loop.
+        A lone body queues it behind the others, so that its threads never wait for the loop.
         """
         if not self._together.is_alone or isinstance(self._md5, Md5):
             await self._catch_up()
-        while len(self._pending) > len(self._latest):
+        while len(self._pending) > len(self._latest) * _QUEUED_LOADS:
             await self._pending[0]
             del self._pending[0]
 

@@ -15,10 +15,10 @@ import asyncio
 import errno
 import os
 import tempfile
-from collections.abc import Coroutine
+from collections.abc import Awaitable, Callable, Coroutine
 from concurrent.futures import Executor
 from pathlib import Path
-from typing import BinaryIO
+from typing import BinaryIO, TypeVar
 from uuid import UUID
 
 from objects.ingest.digests import Hashing, verify_small
@@ -47,6 +47,10 @@ DURABLE = failpoints.declare(
     "put.durable", point="C4", doc="A body's bytes are durable, nothing names them yet."
 )
 _ATTEMPTS = 5
+
+T = TypeVar("T")
+# An ETag, and the checksum to keep.
+_Digests = tuple[str, dict[str, str]]
 
 
 DATABASE_FULL = (
@@ -182,7 +186,9 @@ class Intake:
                     RECEIVING.hit()
                 if received != size:
                     raise IncompleteBody()
-                await _verify_and_append(taken, hashing.verify(draft, body.trailer))
+                verify = hashing.verify(draft, body.trailer)
+                digests = (await _verify_during(taken.append, verify))[1] if size else await verify
+                taken.etag, taken.checksum = digests
         except BaseException:
             taken.close()
             raise
@@ -209,8 +215,8 @@ class Intake:
                     RECEIVING.hit()
                 if received != size:
                     raise IncompleteBody()
-                etag, checksum = await hashing.verify(draft, body.trailer)
-            stored = await writer.finish()
+                verify = hashing.verify(draft, body.trailer)
+                stored, (etag, checksum) = await _verify_during(writer.finish, verify)
         except BaseException:
             await writer.abandon()
             raise
@@ -229,18 +235,16 @@ class Intake:
         self._budget.give_back(size)
 
 
-async def _verify_and_append(
-    taken: Taken, verify: Coroutine[None, None, tuple[str, dict[str, str]]]
-) -> None:
-    """The drives write while the digests finish. Compaction reclaims a body that is refused."""
+async def _verify_during(
+    write: Callable[[], Awaitable[T]], verify: Coroutine[None, None, _Digests]
+) -> tuple[T, _Digests]:
+    """The drives write while the digests finish. What is then refused is never committed."""
     verifying = asyncio.create_task(verify)
     try:
-        if taken.size <= SMALL:
-            await verifying
-        if taken.size:
-            await asyncio.sleep(0)  # the digests take longer, so they start first
-            await taken.append()
-        taken.etag, taken.checksum = await verifying
+        await asyncio.sleep(0)  # the digests take longer, so they start first
+        if verifying.done():
+            verifying.result()
+        return await write(), await verifying
     finally:
         if not verifying.cancel() and not verifying.cancelled():
             verifying.exception()
