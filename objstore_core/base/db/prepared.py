@@ -21,13 +21,9 @@ from psycopg import abc, errors
 from psycopg.adapt import Transformer
 from psycopg.pq import ExecStatus
 
-from objstore_core.base.io import load
-
 Row = tuple[Any, ...]
 
 _GOOD = (ExecStatus.TUPLES_OK, ExecStatus.COMMAND_OK)
-# A lone request blocks the event loop this long for its answer, which is cheaper than suspending.
-_BLOCK_MS = 1
 
 
 class Prepared:
@@ -86,11 +82,8 @@ class Prepared:
 
     async def _answer(self, timeout_s: float) -> Any:
         """The result of what was sent, once the server is ready for more."""
-        pgconn = self._connection.pgconn
         results: list[Any] = []
-        is_alone = load.is_alone and not pgconn.flush()
-        if not (is_alone and _has_event(pgconn.socket, _BLOCK_MS) and self._collect(results)):
-            await self._wait(results, timeout_s)
+        await self._wait(results, timeout_s)
         for result in results:
             if result.status not in _GOOD:
                 raise errors.error_from_result(result)
@@ -153,10 +146,10 @@ def _time_out(done: asyncio.Future[None]) -> None:
         done.set_exception(TimeoutError())
 
 
-def _has_event(socket: int, within_ms: int = 0) -> bool:
+def _has_event(socket: int) -> bool:
     poll = select.poll()
     poll.register(socket, select.POLLIN)
-    return bool(poll.poll(within_ms))
+    return bool(poll.poll(0))
 
 
 async def _writable_or(
