@@ -13,7 +13,7 @@ ARG EXTRAS=[parquet,iceberg,sftp]
 # py-rattler fetches PostgreSQL, Redis and MinIO's client from conda-forge, and is not needed afterwards.
 RUN .venv/bin/pip install --no-cache-dir --prefer-binary \
     -c /src/requirements/base.txt -c /src/requirements/test.txt "/src$EXTRAS" \
- && .venv/bin/python -c 'import objstore_core.base.native._native' \
+ && .venv/bin/python -c 'import objstore_core.base.c._native' \
  && .venv/bin/python -m objstore_site.local.fetch \
  && .venv/bin/python -m objstore_site.local.fetch /opt/objstore/.venv/mc minio-client \
  && .venv/bin/pip uninstall --yes py-rattler

@@ -5,7 +5,7 @@ VENV := .venv
 PYTHON := $(VENV)/bin/python
 STAMP := $(VENV)/.installed
 ALIASES := $(VENV)/.installed-aliases
-NATIVE := objstore_core/base/native/_native.abi3.so
+NATIVE := objstore_core/base/c/_native.abi3.so
 ZENSICAL := $(VENV)/docs/bin/python -m zensical
 FIND_PYTHON = bash requirements/interpreter.sh
 # Tests start hundreds of processes; under PYTHONDONTWRITEBYTECODE each would compile the source again.

@@ -8,9 +8,9 @@ from setuptools.command.build_py import build_py
 
 START_FILE = "requirements/objstore_aliases.pth"
 DEFAULT_BUILD_DIRECTORY = Path("build")
-NATIVE_SOURCES = Path("objstore_core/base/native")
+NATIVE_SOURCES = Path("objstore_core/base/c")
 NATIVE = Extension(
-    "objstore_core.base.native._native",
+    "objstore_core.base.c._native",
     sources=sorted(map(str, NATIVE_SOURCES.glob("*.c"))),
     depends=sorted(map(str, NATIVE_SOURCES.glob("*.h"))),
     extra_compile_args=["-O2", "-g0", "-fvisibility=hidden"],

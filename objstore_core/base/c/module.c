@@ -1,8 +1,8 @@
-/* Passes over bytes that run without the GIL. __init__.py documents the functions. */
+/* Passes over bytes that run without the GIL. ../native.py documents the functions. */
 
 #include "native.h"
 
-/* Must equal INTERFACE in __init__.py. */
+/* Must equal INTERFACE in ../native.py. */
 #define INTERFACE 1
 
 static PyMethodDef functions[] = {

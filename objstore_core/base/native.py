@@ -9,7 +9,7 @@ from __future__ import annotations
 from importlib import import_module
 from typing import Protocol, cast
 
-# Raise this, and its copy in module.c, when a function changes: a checkout may have an older build.
+# Raise this, and its copy in c/module.c, when a function changes: a checkout may have an older build.
 INTERFACE = 1
 PORTABLE, AVX2, AVX512 = range(3)
 
@@ -42,7 +42,7 @@ class Extension(Protocol):
 
 def _load() -> Extension | None:
     try:
-        module = cast(Extension, import_module(f"{__name__}._native"))
+        module = cast(Extension, import_module("objstore_core.base.c._native"))
     except ImportError:
         return None
     return module if module.INTERFACE == INTERFACE else None

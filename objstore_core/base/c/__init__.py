@@ -1,0 +1,1 @@
+"""The sources of the C extension, which `objstore_core.base.native` loads."""
