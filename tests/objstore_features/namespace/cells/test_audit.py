@@ -43,7 +43,7 @@ def test_a_trail_is_complete_after_a_move_a_stale_read_and_a_failover(east, west
     files = [east.s3.get_object(Bucket=vault, Key=key)["Body"] for key in keys_of(east, vault)]
     records = [json.loads(line)["record"] for file in files for line in file.iter_lines()]
     changes = sorted(one["key"] for one in records if one["type"] == "change")
-    assert changes == ["failed over", "first", "moved"]
+    assert changes == ["failed over", "first", "moved"], json.dumps(records)
     actions = {one["action"] for one in records}
     assert "GetObjectTagging" in actions
     assert not actions & {"audit.delete", "bucket.delete"}
