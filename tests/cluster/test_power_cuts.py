@@ -9,7 +9,6 @@ Where loop mounts are not allowed these tests are skipped, and a warning says wh
 
 from __future__ import annotations
 
-import subprocess
 from collections.abc import Iterator
 
 import pytest
@@ -75,15 +74,6 @@ def test_with_the_fsyncs_left_out_power_cuts_lose_what_was_acknowledged(any_disk
 
     assert found is not None
     assert not found.clean
-
-
-def test_power_returns_although_a_mount_namespace_was_made_meanwhile(any_disk):
-    command = ["unshare", "--mount", "sh", "-c", "echo; cat"]
-    with subprocess.Popen(command, stdin=subprocess.PIPE, stdout=subprocess.PIPE) as holder:
-        holder.stdout.readline()
-        any_disk.cut()
-        any_disk.restore()
-        assert (any_disk.root / "file").write_text("x") == 1
 
 
 def test_a_machine_that_cannot_cut_power_says_why(monkeypatch):

@@ -99,21 +99,10 @@ class FileSystem:
                 if time.monotonic() > deadline:
                     raise
                 time.sleep(0.1)
-        self._release_elsewhere()
-        self._mount()
-
-    def _release_elsewhere(self) -> None:
-        """Another test's mount namespace may hold the dead file system, and `mount` would reuse it.
-
-        Removing a mount point detaches its mounts in all namespaces.
-        """
-        if self._devices():
-            with suppress(OSError):
-                self.root.rmdir()
-                self.root.mkdir()
-        deadline = time.monotonic() + _UNMOUNT_WITHIN_S
+        # Another test's mount namespace may hold the dead file system, and `mount` would reuse it.
         while self._devices() and time.monotonic() < deadline:
             time.sleep(0.1)
+        self._mount()
 
     def sync(self) -> None:
         """Make durable everything written so far, whoever wrote it."""
