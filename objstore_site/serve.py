@@ -18,6 +18,7 @@ import sys
 from collections.abc import Callable, Sequence
 from typing import Any
 
+from objstore_core.base import host_limits, memory_plan
 from objstore_core.base.config import config, default_environment, environment
 from objstore_core.base.errors import ConfigurationError
 from objstore_core.base.isolation import python_command
@@ -26,13 +27,14 @@ from objstore_core.base.settings.flags import consume_flags, settings_parser
 from objstore_site import locks
 from objstore_site.hosts import membership
 from objstore_site.local import privileges
-from objstore_site.local.drives import all_drives, node_drives, remembered_drives
+from objstore_site.local.drives import all_drives, node_count, node_drives, remembered_drives
+from objstore_site.local.marks import MARK
 from objstore_site.processes import listeners, worker_pools
 from objstore_site.processes.readiness import announce
 from objstore_site.processes.usable import refuse_unusable_settings
 from objstore_site.running import reach_running_store
 from objstore_site.startup import copies
-from storage_nodes.node import added_drives
+from storage_nodes.node import added_drives, one_drive
 
 # Background work yields to the data path where Linux compares processes. Where it compares sessions
 # first (sched(7), "The autogroup feature"), each keeps its share.
@@ -150,6 +152,7 @@ def main(argv: Sequence[str] | None = None) -> None:
         default_environment("REDIS_URL", config().redis.url)
         logs.set_up(arguments.role, config().logs.level)
         refuse_unusable_settings(config())
+        memory_plan.set_layout(_layout(arguments.role))
         listeners.record(config(), arguments.role)
         announce(config(), arguments.role)
         if getattr(arguments, "with_metrics", False):
@@ -157,6 +160,18 @@ def main(argv: Sequence[str] | None = None) -> None:
         ROLES[arguments.role](arguments)
     except ConfigurationError as why:
         sys.exit(f"{arguments.role} cannot start: {why.message}")
+
+
+def _layout(role: str) -> memory_plan.Layout:
+    current, has_runner = config(), MARK in environment()
+    is_shared = has_runner or "OBJSTORE_MEMORY_LIMIT" in current.explicit
+    is_direct = has_runner and current.cluster.idle_s and one_drive.is_marked(current.home)
+    return memory_plan.Layout(
+        role=role,
+        is_alone=not is_shared and host_limits.has_own_memory_limit(),
+        nodes=node_count(current),
+        job_processes=1 if is_direct else current.jobs.workers + 1,  # with the external pool
+    )
 
 
 def _start_metrics_port(role: str) -> None:

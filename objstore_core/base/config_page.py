@@ -9,9 +9,11 @@ import sys
 from objstore_core.base.config import SECTIONS, settings
 from objstore_core.base.settings.file import MAX_DEPTH, MAX_SIZE_BYTES
 from objstore_core.base.settings.flags import FLAGS
+from objstore_core.base.settings.scaling import scaled_defaults
 from objstore_core.base.settings.sources import EMPTY_IS_A_VALUE, PREFIXED
 from objstore_core.base.settings.unprefixed import APPLICATION, MACHINE, PASS_PREFIX
 
+_SCALED = scaled_defaults(0, 1).keys()
 _EMPTY_EXCEPTIONS = ", ".join(f"`{name}`" for name in EMPTY_IS_A_VALUE)
 HEAD = f"""# Configuration
 
@@ -67,6 +69,8 @@ def page() -> str:
             current = one.section
             parts.append(_heading(current))
         default = f"`{one.default}`" if one.default else "empty"
+        if one.key in _SCALED and one.default != "auto":
+            default += ", or [less](how-to/small-host.md)"
         flags = "".join(f", `{flag}`" for flag, key in FLAGS.items() if key == one.key)
         names = "".join(f"`{name}`, " for name, plain in PREFIXED.items() if plain == one.env)
         parts.append(f"| {names}`{one.env}` | `{one.key}`{flags} | {default} | {one.doc} |\n")

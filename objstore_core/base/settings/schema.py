@@ -8,12 +8,14 @@ from __future__ import annotations
 
 import os
 from collections.abc import Mapping
-from dataclasses import Field, dataclass, field, fields, is_dataclass
+from dataclasses import Field, dataclass, field, fields, is_dataclass, replace
 from pathlib import Path
 from typing import Any, get_type_hints
 
 from objstore_core.base.errors import ConfigurationError
+from objstore_core.base.host_limits import cores
 from objstore_core.base.settings import values as text
+from objstore_core.base.settings.scaling import scaled_defaults
 from objstore_core.base.settings.sections import (
     S3,
     Backups,
@@ -33,6 +35,7 @@ from objstore_core.base.settings.sections import (
     Lifecycle,
     Limits,
     Logs,
+    Memory,
     Metrics,
     Namespace,
     Nodes,
@@ -58,6 +61,7 @@ class Config:
     """Everything a process is told at start."""
 
     home: Path = setting("var", "Data directory of the store on this machine.")  # noqa: RUF009
+    memory: Memory = field(default_factory=Memory)
     database: Database
     redis: Redis
     s3: S3
@@ -155,7 +159,17 @@ def parse_config(given: Mapping[str, RawValue], problems: list[str]) -> Config:
     }
     if problems:
         raise ConfigurationError("; ".join(problems))
+    _scale_defaults(sections, given)
     return Config(home=home, explicit=frozenset(given), **sections)
+
+
+def _scale_defaults(sections: dict[str, Any], given: Mapping[str, RawValue]) -> None:
+    chosen = {name for name, value in given.items() if value.text.strip().lower() != "auto"}
+    workers = sections["s3"].workers if "OBJSTORE_S3_WORKERS" in chosen else None
+    for key, value in scaled_defaults(sections["memory"].limit, cores(), workers).items():
+        section, name = key.split(".")
+        if f"OBJSTORE_{section}_{name}".upper() not in chosen:
+            sections[section] = replace(sections[section], **{name: value})
 
 
 def _read_home(given: RawValue | None) -> Path:

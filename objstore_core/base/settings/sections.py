@@ -57,12 +57,18 @@ def drive_reserve(size_bytes: int, fraction: float, reserve_bytes: int | None) -
 
 # fmt: off
 @dataclass(frozen=True, kw_only=True)
+class Memory:
+    """The memory budget of this host. Workers, caches and buffers [follow from it](how-to/small-host.md)."""
+    limit: int = setting("auto", "Memory for all processes of the store on this host. `auto` is the limit of the container or cgroup, or else the machine's memory.", kind=text.size_or_all_memory)
+
+
+@dataclass(frozen=True, kw_only=True)
 class Database:
     """PostgreSQL stores the metadata and the job queue."""
     url: str = setting("", "PostgreSQL URL. If empty, `objstore run` starts an embedded server.", env="DATABASE_URL")
     allow_foreign_tables: bool = setting("false", "Create a new store's tables in a database that already holds those of another application.")
     serve_outdated: bool = setting("false", "Serve requests although the database is older than the drives and may lack revocations or locks. Revoked keys then work until `objstore reconcile`.")
-    shared_buffers: int = setting("auto", "Page cache of the embedded server. `auto` is a 16th of the machine's or container's memory, from 32 to 256 MiB, or a 128th if that is more. A vacuum may use half as much again, up to 128 MiB.", kind=text.size_or_share_of_memory)
+    shared_buffers: int = setting("auto", "Page cache of the embedded server. `auto` is a 16th of `memory.limit` up to 256 MiB, or a 128th if that is more; below 1.5 GiB, it is a 32nd. A vacuum may use half as much again, up to 128 MiB.", kind=text.size_or_share_of_memory)
     reserve_bytes: int | None = setting("", "Writes are refused while the embedded server's disk has less free space than this; 0 never refuses them. If empty, it is half the default of `nodes.reserve_bytes`, so at most 1 GiB.", kind=text.optional_size)
     lookup_connections: int = setting("1", "Connections per gateway worker for batched lookups.", kind=text.positive)
     commit_connections: int = setting("1", "Connections per gateway worker for commit batches.", kind=text.positive)
@@ -90,7 +96,7 @@ class S3:
     dual_stack: bool = setting("false", "With the host `0.0.0.0`, also listen on every IPv6 address, as `objstore server` does for `:PORT`.")
     port: int = setting("9000", "Port the gateway listens on.", kind=text.port)
     url: str = setting("", "Public URL of the S3 API, such as `https://s3.example.org`. Defaults to the listening address.", kind=text.origin)
-    workers: int = setting("auto", "Gateway worker processes; `auto` is one per two cores, which leaves the others to PostgreSQL, nodes and the kernel.", kind=text.count_or_half_the_cores)
+    workers: int = setting("auto", "Gateway worker processes; `auto` is one per two cores, which leaves the others to PostgreSQL, nodes and the kernel, and at most one per 768 MiB of `memory.limit`.", kind=text.count_or_half_the_cores)
     region: str = setting("us-east-1", "Region name clients sign for.")
     any_region: bool = setting("false", "Accept any region in signatures and in CreateBucket, as a MinIO without a region does.")
     minio_routes: bool = setting("true", "Serve MinIO's health checks and admin API under `/minio/`. Turn it off to give those paths back to a bucket named `minio`.")

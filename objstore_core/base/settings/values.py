@@ -9,11 +9,13 @@ import math
 import os
 import re
 from collections.abc import Callable
-from contextlib import suppress
 from fractions import Fraction
 from ipaddress import ip_network
 from pathlib import Path
 from urllib.parse import urlsplit
+
+from objstore_core.base.host_limits import cores, memory_bytes
+from objstore_core.base.settings.scaling import shared_buffers
 
 NEVER = 1 << 62
 _DECIMAL = r"(\d{1,30}(?:\.\d{1,30})?|\.\d{1,30})"
@@ -80,7 +82,7 @@ def token_lifetime(raw: str) -> float:
 
 
 def count_or_half_the_cores(raw: str) -> int:
-    return max(1, len(os.sched_getaffinity(0)) // 2) if raw.lower() == "auto" else positive(raw)
+    return max(1, cores() // 2) if raw.lower() == "auto" else positive(raw)
 
 
 def number(raw: str) -> float:
@@ -151,17 +153,11 @@ def size_within(least: str, most: str, *, step: str = "1") -> Callable[[str], in
 def size_or_share_of_memory(raw: str) -> int:
     if raw.lower() != "auto":
         return size_within("16MiB", "1TiB")(raw)
-    memory_mib = memory_bytes() >> 20
-    return max(32, min(memory_mib // 16, 256), memory_mib // 128) << 20
+    return shared_buffers(memory_bytes())
 
 
-def memory_bytes(cgroup: Path = Path("/sys/fs/cgroup")) -> int:
-    """The machine's memory, or its container's limit under either version of cgroups."""
-    limits = [os.sysconf("SC_PHYS_PAGES") * os.sysconf("SC_PAGE_SIZE")]
-    for name in ("memory.max", "memory/memory.limit_in_bytes"):
-        with suppress(OSError, ValueError):  # absent, or "max"
-            limits.append(int((cgroup / name).read_text()))
-    return min(limits)
+def size_or_all_memory(raw: str) -> int:
+    return memory_bytes() if raw.lower() == "auto" else size_within("256MiB", "1PiB")(raw)
 
 
 def size_or_never(raw: str) -> int:
