@@ -11,6 +11,7 @@ import os
 import statistics
 import sys
 from collections import defaultdict
+from collections.abc import Sequence
 from contextlib import ExitStack
 from dataclasses import replace
 from itertools import product
@@ -29,7 +30,7 @@ from tests.support.repository import REPOSITORY
 Rates = dict[str, dict[str, list[float]]]
 
 
-def _start_on_directory(server: peers.Server, *program: str) -> None:
+def start_on_directory(server: peers.Server, *program: str, flags: Sequence[str] = ()) -> None:
     """Both stores take MinIO's command line."""
     _, console, metrics, node, *_ = server.ports
     server.directory.chmod(0o755)  # under root, PostgreSQL runs as another user
@@ -42,7 +43,7 @@ def _start_on_directory(server: peers.Server, *program: str) -> None:
         "OBJSTORE_NODE_PORT": str(node),
     }
     addresses = [f"--address={server.address}", f"--console-address=127.0.0.1:{console}"]
-    server.start(*program, "server", *addresses, str(server.directory / "data"))
+    server.start(*program, "server", *addresses, *flags, str(server.directory / "data"))
 
 
 async def _measure(stores: dict[str, Access], home: Path, options: argparse.Namespace) -> Rates:
@@ -102,11 +103,11 @@ def main() -> int:
     options = _options()
     with ExitStack() as cleanup:
         ours = peers.Server(Path(sys.prefix), cleanup)
-        _start_on_directory(ours, sys.executable, str(REPOSITORY / "manage.py"))
+        start_on_directory(ours, sys.executable, str(REPOSITORY / "manage.py"))
         stores = {OURS: ours.access}
         for peer in options.peers:
             if peer is peers.PEERS["minio"]:
-                peer = replace(peer, start=lambda server: _start_on_directory(server, "minio"))
+                peer = replace(peer, start=lambda server: start_on_directory(server, "minio"))
             try:
                 stores[peer.name] = cleanup.enter_context(peer.running())
             except peers.PeerUnavailable as error:
