@@ -113,7 +113,6 @@ class Store:
             segments,
             self._threads,
             inline_from=config.coding.inline_from,
-            memory_budget=config.packing.memory_budget,
             spill=Path(config.home) / "tmp",
         )
 
@@ -138,7 +137,7 @@ class Store:
         await self.limiter.close()
         await self.segments.close()
         await self.lanes.close()
-        self.intake.together.close()
+        self.intake.close()
         self._threads.shutdown(wait=False, cancel_futures=True)
         self._control.shutdown(wait=False, cancel_futures=True)
         self._asking.shutdown(wait=False, cancel_futures=True)

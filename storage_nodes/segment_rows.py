@@ -26,6 +26,14 @@ UPDATE segment s SET
     size = greatest(s.size, %s), confirmed = coalesce(%s::bigint[], s.confirmed)
 WHERE s.id = %s AND s.owner = %s AND (s.state IN ('open', 'writing')) IS TRUE RETURNING s.id
 """
+# A commit locks several segments too, so waiting for one of them could deadlock.
+_RENEW_ALL = """
+UPDATE segment SET lease_until = now() + make_interval(secs => %s)
+WHERE id IN (
+    SELECT id FROM segment WHERE id = ANY(%s) AND owner = %s AND (state = 'writing') IS TRUE
+    FOR NO KEY UPDATE SKIP LOCKED
+) RETURNING id
+"""
 _SEAL = "SELECT segment_seal(%s, %s, %s, %s, %s::bigint[])"
 _FINISH = """
 UPDATE segment SET size = %s, drives = %s, confirmed = coalesce(%s::bigint[], confirmed),
@@ -122,6 +130,13 @@ class SegmentRows:
         lengths = None if confirmed is None else list(confirmed)
         given = (self._lease_s, size, lengths, segment_id, self.owner)
         return bool(await self._leases.fetch(MISC, _RENEW, given, writes=True))
+
+    async def renew_all(self, segment_ids: Sequence[UUID]) -> None:
+        """Keep these uploads' segments ours, with one statement unless some are locked."""
+        given = (self._lease_s, list(segment_ids), self.owner)
+        renewed = await self._leases.fetch(MISC, _RENEW_ALL, given, writes=True)
+        for segment_id in set(segment_ids) - {row[0] for row in renewed}:
+            await self.renew(segment_id)
 
     async def seal(self, segment_id: UUID, epoch: int, size: int, confirmed: Sequence[int]) -> bool:
         """No commit of new bytes can follow; encode and repair are owed. False: not ours."""

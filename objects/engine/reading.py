@@ -14,13 +14,15 @@ from objects.encryption.stream import DecryptingStream
 from objects.metadata.found import Found, VersionView
 from objects.segments import Located, Stream
 from objects.store import Store
+from objects.tiers import remote
 from objects.tiers.stream import VersionStream
-from objects.values.chunks import PIECE_BYTES, Decryptor
+from objects.values.chunks import CHUNK_BYTES, PIECE_BYTES, Decryptor
 from objects.values.envelope import Envelope
 from objstore_core.base.errors import DecryptionFailed, InvalidObjectState, NotEnoughShards
+from objstore_core.base.io import transfers
 from objstore_core.base.ranges import ByteRange
 
-# Up to this many bytes are read in one piece, without a stream.
+# Up to this many bytes are read in one piece, without a stream, if memory allows.
 WHOLE = 1 << 20
 
 
@@ -141,10 +143,12 @@ async def open_stored(store: Store, version: VersionView, part: ByteRange | None
     recent = store.recent.body(version.id) if is_cached else None
     if recent is not None:
         return Reading(version, start, stop, recent if part is None else recent[start:stop])
-    if stop - start > WHOLE:
+    size = stop - start
+    if size > CHUNK_BYTES and (size > WHOLE or not transfers.try_hold(size)):
+        await transfers.admit(_held_bytes(version))
         stream = VersionStream(store, version, start, stop, version.locations)
         try:
-            return Reading(version, start, stop, None, stream, await stream.next())
+            return Reading(version, start, stop, None, stream, await stream.first())
         except BaseException:
             await stream.close()
             raise
@@ -152,6 +156,13 @@ async def open_stored(store: Store, version: VersionView, part: ByteRange | None
     if part is None and is_cached:
         store.recent.keep(version.id, whole)
     return Reading(version, start, stop, whole)
+
+
+def _held_bytes(version: VersionView) -> int:
+    """What a download of this version holds, however slow its client is."""
+    if not version.locations:
+        return min(version.stored_size, remote.CHUNK_BYTES) + WHOLE
+    return transfers.DOWNLOAD_BYTES + (0 if version.encryption is None else 2 * CHUNK_BYTES)
 
 
 async def read_whole(store: Store, version: VersionView, start: int, stop: int) -> bytes:

@@ -107,6 +107,13 @@ class Hashing:
             await self._make_room()
             self._hand_over()
 
+    async def drain(self) -> None:
+        """Hash all that was fed, so that none of it is kept."""
+        if self._gathered:
+            await self._make_room()
+            self._hand_over()
+        await self._catch_up()
+
     async def verify(self, draft: Draft, trailer: dict[str, str]) -> tuple[str, dict[str, str]]:
         """The ETag and the checksum to keep, once every claim was found true."""
         await self._make_room()

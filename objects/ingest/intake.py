@@ -1,12 +1,11 @@
 """Bodies on their way in: gathered or streamed, hashed, judged, made durable.
 
-Here: the memory bodies may take, appending and streaming. Not here: digests and what the client
-claimed of them (digests), segments themselves (storage_nodes), the commit (write, multipart).
+Here: appending and streaming. Not here: digests and what the client claimed of them (digests),
+memory (upload), segments themselves (storage_nodes), the commit (write, multipart).
 
 Promise: a body below `inline_from` is complete before its first byte enters a segment, and every
 body is verified before it is returned for its commit. What was refused leaves nothing that could
-be named. Memory: at most `memory_budget` of gathered bodies per process, beyond that unlinked
-temporary files; of a streamed one two pieces.
+be named.
 """
 
 from __future__ import annotations
@@ -14,21 +13,24 @@ from __future__ import annotations
 import asyncio
 import errno
 import os
-import tempfile
 from collections.abc import Awaitable, Callable, Coroutine
 from concurrent.futures import Executor
+from functools import partial
 from pathlib import Path
-from typing import BinaryIO, TypeVar
+from typing import TypeVar
 from uuid import UUID
 
 from objects.ingest.digests import Hashing, verify_small
 from objects.ingest.hashed_together import Together
-from objects.segments import Buffer, Payload, Segments, Stored
+from objects.ingest.spool import Spool
+from objects.ingest.upload import RECEIVING as RECEIVING
+from objects.ingest.upload import Upload
+from objects.segments import Payload, Segments, Stored
 from objects.values.chunks import Encryptor
 from objects.values.draft import Draft
 from objstore_core.base import failpoints
+from objstore_core.base.compat import released_function, released_name
 from objstore_core.base.errors import (
-    IncompleteBody,
     MissingContentLength,
     NotEnoughDrives,
     QuorumNotMet,
@@ -38,11 +40,9 @@ from objstore_core.base.errors import (
 )
 from objstore_core.base.hashing.md5 import native_kernel
 from objstore_core.base.io.streams import SMALL, Body, Whole
+from objstore_core.base.io.threads import Hands
 from storage_nodes.write.packs import LARGEST_PACKED
 
-RECEIVING = failpoints.declare(
-    "put.receiving", point="C1", doc="Bytes of a body have been taken, none are durable."
-)
 DURABLE = failpoints.declare(
     "put.durable", point="C4", doc="A body's bytes are durable, nothing names them yet."
 )
@@ -58,28 +58,10 @@ DATABASE_FULL = (
 )
 
 
-class Budget:
-    """Bytes of gathered bodies this process may hold."""
-
-    __slots__ = ("_left",)
-
-    def __init__(self, size_bytes: int) -> None:
-        self._left = size_bytes
-
-    def take(self, size: int) -> bool:
-        if size > self._left:
-            return False
-        self._left -= size
-        return True
-
-    def give_back(self, size: int) -> None:
-        self._left += size
-
-
 class Intake:
     """How bodies of one process come in."""
 
-    __slots__ = ("_budget", "_inline_from", "_spill", "segments", "threads", "together")
+    __slots__ = ("_inline_from", "_spooling", "_spools", "segments", "threads", "together")
 
     def __init__(
         self,
@@ -87,16 +69,22 @@ class Intake:
         threads: Executor,
         *,
         inline_from: int,
-        memory_budget: int,
+        memory_budget: int | None = None,
         spill: Path,
     ) -> None:
+        """`memory_budget` is ignored, since all uploads of a process share one budget."""
         self.segments = segments
         self.threads = threads
         self.together = Together(threads, native_kernel(), len(os.sched_getaffinity(0)))
         # Above what a pack takes, bodies are streamed even where they are not coded as they arrive.
         self._inline_from = min(inline_from, LARGEST_PACKED)
-        self._budget = Budget(memory_budget)
-        self._spill = spill
+        self._spooling = Hands(2, "spool")
+        self._spools = partial(Spool, spill, self._spooling)
+
+    def close(self) -> None:
+        """No more bodies will come."""
+        self.together.close()
+        self._spooling.close()
 
     async def take(
         self,
@@ -166,26 +154,11 @@ class Intake:
         name: UUID,
         encryptor: Encryptor | None,
     ) -> Taken:
-        held = size if self._budget.take(size) else 0
-        payload: list[Buffer] | BinaryIO = [] if held == size else self._temporary()
-        taken = Taken(size, "", None, payload, self, policy, ack, name, held)
+        upload = Upload(size if encryptor is None else encryptor.stored_size, None, self._spools)
+        taken = Taken(size, "", None, upload, self, policy, ack, name)
         try:
             with Hashing(draft, self.threads, self.together, size) as hashing:
-                received = 0
-                while piece := await body.read():
-                    received += len(piece)
-                    await hashing.feed(piece)
-                    if encryptor is not None and not (piece := encryptor.feed(piece)):
-                        continue
-                    if isinstance(payload, list):
-                        payload.append(piece)
-                    else:
-                        await asyncio.get_running_loop().run_in_executor(
-                            self.threads, payload.write, piece
-                        )
-                    RECEIVING.hit()
-                if received != size:
-                    raise IncompleteBody()
+                await upload.receive(body, hashing, encryptor)
                 verify = hashing.verify(draft, body.trailer)
                 digests = (await _verify_during(taken.append, verify))[1] if size else await verify
                 taken.etag, taken.checksum = digests
@@ -205,34 +178,23 @@ class Intake:
     ) -> Taken:
         stored_size = size if encryptor is None else encryptor.stored_size
         writer = await self.segments.write(policy, ack, stored_size)
+        upload = Upload(stored_size, writer, self._spools)
         try:
             with Hashing(draft, self.threads, self.together, size) as hashing:
-                received = 0
-                while piece := await body.read():
-                    received += len(piece)
-                    await hashing.feed(piece)
-                    await writer.feed(piece if encryptor is None else encryptor.feed(piece))
-                    RECEIVING.hit()
-                if received != size:
-                    raise IncompleteBody()
+                await upload.receive(body, hashing, encryptor)
                 verify = hashing.verify(draft, body.trailer)
-                stored, (etag, checksum) = await _verify_during(writer.finish, verify)
+                stored, (etag, checksum) = await _verify_during(upload.finish, verify)
         except BaseException:
-            await writer.abandon()
+            await upload.abandon()
             raise
+        finally:
+            upload.close()
         DURABLE.hit()
         taken = Taken(size, etag, checksum, None, self, policy, ack, None)
         taken.stored = stored
         return taken
 
-    def _temporary(self) -> BinaryIO:
-        self._spill.mkdir(parents=True, exist_ok=True)
-        fd, path = tempfile.mkstemp(dir=self._spill)
-        os.unlink(path)
-        return os.fdopen(fd, "w+b")
-
-    def give_back(self, size: int) -> None:
-        self._budget.give_back(size)
+    give_back = released_function("objstore_compat.intake", "give_back")
 
 
 async def _verify_during(
@@ -254,7 +216,7 @@ class Taken:
     """A durable body that nothing names yet. `close` when its commit's outcome is known."""
 
     __slots__ = (
-        "_ack", "_held", "_intake", "_name", "_payload", "_policy", "checksum", "etag",
+        "_ack", "_intake", "_name", "_payload", "_policy", "checksum", "etag",
         "size", "stored", "was_read_back",
     )  # fmt: skip
 
@@ -263,7 +225,7 @@ class Taken:
         size: int,
         etag: str,
         checksum: dict[str, str] | None,
-        payload: Payload | None,
+        payload: Payload | Upload | None,
         intake: Intake,
         policy: str,
         ack: str,
@@ -279,7 +241,6 @@ class Taken:
         self._policy = policy
         self._ack = ack
         self._name = name
-        self._held = held
         self.was_read_back = False
 
     @property
@@ -303,16 +264,20 @@ class Taken:
     async def append(self) -> None:
         """Append to an open segment."""
         self._settle()
-        assert self._payload is not None
+        kept = self._payload
+        assert kept is not None
         assert self._name is not None
+        payload = await kept.pieces() if isinstance(kept, Upload) else kept
         for _ in range(_ATTEMPTS):
             try:
                 stored = await self._intake.segments.append(
-                    self._policy, self._ack, self._name, self._payload
+                    self._policy, self._ack, self._name, payload
                 )
             except SegmentClosed:
                 continue
             self.stored = [stored]
+            if isinstance(kept, Upload):
+                kept.rest()
             DURABLE.hit()
             return
         raise SlowDown()
@@ -324,9 +289,6 @@ class Taken:
     def close(self) -> None:
         """The commit has succeeded or failed: the segment's owner need not wait, memory is free."""
         self._settle()
-        if self._held:
-            self._intake.give_back(self._held)
-            self._held = 0
         if self._payload is not None and not isinstance(self._payload, bytes | list):
             self._payload.close()
         self._payload = None
@@ -334,3 +296,7 @@ class Taken:
     def _settle(self) -> None:
         for one in self.stored:
             one.settle()
+
+
+def __getattr__(name: str) -> object:
+    return released_name(__name__, name, {"objstore_compat.intake": ["Budget"]})

@@ -9,6 +9,7 @@ from objects.access.screening import is_member, screen
 from objects.metadata.found import Found, Question
 from objects.store import Store
 from objstore_core.base.errors import StoreError
+from objstore_core.base.io import transfers
 
 # A stranger passes `screen` with these, without having any right in the bucket.
 _OPEN_TO_STRANGERS = frozenset({"CreateBucket", "DeleteObjects", "ReplicateObjects", None})
@@ -30,6 +31,9 @@ async def admit(
     known whether a stranger may use the bucket, the service that authorizes the request counts it.
     """
     found = who.found or await _limits(store, who, bucket)
+    transfer, party = transfers.current.get(), found.caller or found.bucket
+    if transfer is not None and party is not None:
+        transfer.owner = party.tenant_id.int
     if operation is not None and not _is_left_to_service(found, who, operation):
         try:
             screen(found, who, operation, key, version_id)

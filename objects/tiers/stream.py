@@ -15,6 +15,9 @@ from objstore_core.base.db.pools import MISC
 from objstore_core.base.errors import NotEnoughShards, TierUnavailable
 from objstore_core.base.io import progress
 from objstore_core.base.io.streams import PIECE
+from objstore_core.base.io.window import LARGEST, Window
+from storage_nodes.read.remote import SPAN_BYTES
+from storage_nodes.read.stream import Stream as DriveStream
 
 _WHERE = "SELECT tiering ->> 'copy', locate(id) FROM version WHERE id = %s"
 _COPY = "SELECT chunk_bytes, tier_id FROM remote_copy WHERE id = %s"
@@ -23,7 +26,7 @@ _SUSPECT = "UPDATE remote_copy SET checked = 'epoch' WHERE id = %s AND problem =
 
 
 class VersionStream:
-    __slots__ = ("_at", "_copy", "_source", "_stop", "_store", "_uses_tiers", "_version")
+    __slots__ = ("_at", "_copy", "_source", "_stop", "_store", "_uses_tiers", "_version", "_window")
 
     def __init__(
         self,
@@ -40,6 +43,33 @@ class VersionStream:
         # The remote copy being read, or None for the drives.
         self._copy = None if locations or not uses_tiers else version.tiering.copy
         self._source = self._open(locations)
+        self._window: Window | None = None
+
+    async def first(self) -> Buffer:
+        """The first piece of a response.
+
+        If memory allows, a whole stripe is read even for a block. Lost shards then give an error
+        response instead of a broken connection.
+        """
+        window = self._window = Window()
+        size, source, locations = window.resize(), self._source, self._version.locations
+        is_coded = isinstance(source, DriveStream) and locations[0].layout == "coded"
+        if size == LARGEST or not (is_coded and window.try_reserve(LARGEST)):
+            return await self.next()
+        assert isinstance(source, DriveStream)
+        source.window = LARGEST
+        try:
+            piece = bytes((await source.next())[:size])
+        except NotEnoughShards:
+            if not await self._relocate():
+                raise
+            return await self.next()
+        self._at += len(piece)
+        self._source = self._open(locations)
+        await source.close()
+        window.resize()
+        window.sending(len(piece))
+        return piece
 
     async def next(self) -> Buffer:
         try:
@@ -52,13 +82,24 @@ class VersionStream:
         return piece
 
     async def close(self) -> None:
+        if self._window is not None:
+            self._window.close()
         if self._source is not None:
             await self._source.close()
 
     async def _read(self) -> Buffer:
         if self._source is None:
             raise NotEnoughShards("The data no longer exists.")
-        return await self._source.next()
+        source = self._source
+        if not isinstance(source, DriveStream):
+            return await source.next()
+        window = self._window = self._window or Window()
+        source.window = window.resize()
+        if source.is_remote and source.window == LARGEST and window.try_reserve(SPAN_BYTES):
+            source.window = SPAN_BYTES
+        piece = await source.next()
+        window.sending(len(piece))
+        return piece
 
     def _open(self, locations: Sequence[Located]) -> Stream | None:
         if self._copy is not None:

@@ -51,12 +51,13 @@ from objstore_core.base.errors import (
     IncompleteBody,
     InvalidRequest,
     OutdatedDatabase,
+    Overloaded,
     RateLimited,
     RequestHeaderSectionTooLarge,
     RequestTimeout,
-    SlowDown,
     StoreError,
 )
+from objstore_core.base.io import budget, transfers
 from objstore_core.base.io.incoming import Incoming, Receive, Watch, drain
 from objstore_core.base.io.progress import StallWatchdog
 from objstore_core.base.io.streams import EMPTY, Whole
@@ -106,7 +107,8 @@ class Gateway:
         self._accounting = RequestAccounting(self.activity, access_log)
         self.readiness = Readiness(store, settings.redis.url)
         self._probes = probes.Probes(store, self.readiness, has_minio_routes=self._has_minio_routes)
-        self._inflight_cap = settings.s3.inflight
+        self._slots = budget.request_slots(settings)
+        self._queue_timeout_s = settings.s3.queue_timeout_s
         self._header_bytes = settings.limits.header_bytes
         self._retry_after_s = settings.s3.retry_after_s
         self._inflight = 0
@@ -128,14 +130,13 @@ class Gateway:
         incoming: Incoming | None = None
         reply: Reply | None = None
         status = _BROKEN
-        overloaded = self._inflight > self._inflight_cap
+        transfer = transfers.Transfer(self._slots, scope.get(transfers.FLOW))
         client_s = 0.0  # spent waiting for the request's body
         try:
             try:
                 repeated = request_headers.read(call, self._header_bytes)
-                if overloaded:
-                    metrics.rate_rejected.add()
-                    raise SlowDown()
+                if not transfer.has_slot:
+                    await transfer.wait_for_slot(call.peer, self._queue_timeout_s)
                 self._aim(call, scope)
                 if self._store.segments.is_database_outdated:  # some operations need no look-up
                     raise OutdatedDatabase()
@@ -159,15 +160,18 @@ class Gateway:
                         await reconsider(call, self._store, why)
                         reply = await call.operation.handler(call, self._store)
                 headers = self._headers(call, reply, incoming)
-                self._admitted(call, client_s, None)
+                self._admitted(call, client_s + transfer.queued_s, None)
             except Exception as why:
                 error = unexpected(why)
-                if not (overloaded or isinstance(error, RateLimited)):
-                    self._admitted(call, client_s, error)
+                if isinstance(error, Overloaded):
+                    metrics.rate_rejected.add()
+                elif not isinstance(error, RateLimited):
+                    self._admitted(call, client_s + transfer.queued_s, error)
                 if error is not why:
                     log.exception("request failed", extra={"request_id": call.request_id})
                 if denials.is_denial(error):
                     error = await self._audited(call, error)
+                transfer.close()
                 reply = await self._error_reply(call, error, incoming, receive)
                 headers = self._headers(call, reply, incoming)
             if "origin" in call.headers:
@@ -185,6 +189,7 @@ class Gateway:
             error = why
             log.warning("answer broken off", extra={"request_id": call.request_id, "why": str(why)})
         finally:
+            transfer.close()
             if incoming is not None:
                 call.bytes_in = incoming.received
                 if call.bytes_in and call.operation.name in _UPLOADS:
@@ -323,7 +328,7 @@ class Gateway:
         """Read what is left of a refused body; whether its end came. Nobody's place is taken by it:
         strangers are heard out, too.
         """
-        if isinstance(error, RequestTimeout | IncompleteBody):
+        if isinstance(error, RequestTimeout | IncompleteBody | Overloaded):
             return False
         self._inflight -= 1
         try:
@@ -357,6 +362,7 @@ class Gateway:
         self, call: Call, body: Stream, length: int | None, receive: Receive, send: Send
     ) -> None:
         """Send piece by piece, until the end or until the client has gone."""
+        transfers.begin_stream()
         gone = asyncio.ensure_future(_disconnected(receive))
         try:
             while piece := await self._next_piece(body):
@@ -364,6 +370,7 @@ class Gateway:
                     raise _ClientGone
                 call.bytes_out += len(piece)
                 await send({"type": "http.response.body", "body": piece, "more_body": True})
+                del piece  # its memory is no longer reserved
             if length is not None and call.bytes_out != length:
                 raise AssertionError(f"{call.bytes_out} bytes of {length} were there to send")
             await send({"type": "http.response.body", "body": b"", "more_body": False})

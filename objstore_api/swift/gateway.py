@@ -29,11 +29,12 @@ from objstore_core.base.errors import (
     IncompleteBody,
     InternalError,
     MethodNotAllowed,
+    Overloaded,
     RequestHeaderSectionTooLarge,
     RequestTimeout,
-    SlowDown,
     StoreError,
 )
+from objstore_core.base.io import budget, transfers
 from objstore_core.base.io.incoming import Receive, Watch, drain
 from objstore_core.base.io.progress import StallWatchdog
 from objstore_core.base.observability import metrics
@@ -62,7 +63,7 @@ class Gateway:
         self._settings, self._store, self._log = settings, store, access_log
         self._watch = Watch(settings.s3.idle_timeout_s)
         self._stalls = StallWatchdog(settings.s3.stall_timeout_s)
-        self._in_flight = 0
+        self._slots = budget.request_slots(settings)
         self.activity = Recorder()
         self.readiness = Readiness(store, settings.redis.url)
 
@@ -72,15 +73,15 @@ class Gateway:
             await self._send(request, await self._probe(request), receive, send)
             return
         status, error = _BROKEN, None
-        self._in_flight += 1
+        transfer = transfers.Transfer(self._slots, scope.get(transfers.FLOW))
         try:
-            response, error = await self._respond(request, receive)
+            response, error = await self._respond(request, receive, transfer)
             status = await self._send(request, response, receive, send)
         except StoreError as broken:
             error = broken
             log.warning("Response broken off: %s", broken, extra={"request_id": request.request_id})
         finally:
-            self._in_flight -= 1
+            transfer.close()
             self._record(request, status, error)
 
     async def refuse(self, scope: Scope, receive: Receive, send: Send) -> None:
@@ -95,13 +96,13 @@ class Gateway:
         self._record(request, await self._send(request, response, receive, send), error)
 
     async def _respond(
-        self, request: Request, receive: Receive
+        self, request: Request, receive: Receive, transfer: transfers.Transfer
     ) -> tuple[Response, StoreError | None]:
         error = None
         try:
             request.parse(receive, self._watch, self._settings.limits.header_bytes)
-            if self._in_flight > self._settings.s3.inflight:
-                raise SlowDown()
+            if not transfer.has_slot:
+                await transfer.wait_for_slot(request.peer, self._settings.s3.queue_timeout_s)
             with self._stalls.watch():
                 response = await routing.dispatch(request, self._store)
         except Exception as failure:
@@ -122,7 +123,9 @@ class Gateway:
             if request.bucket and (seen is None or seen.name != request.bucket):
                 request.who.bucket = (await self._store.look(Question(None, request.bucket))).bucket
         incoming = request.incoming
-        if incoming is not None and not isinstance(error, RequestTimeout | IncompleteBody):
+        if incoming is not None and not isinstance(
+            error, RequestTimeout | IncompleteBody | Overloaded
+        ):
             is_waiting = "expect" in request.headers and not incoming.received
             if is_waiting or not await drain(incoming, _DRAIN_BYTES, _DRAIN_S):
                 response.headers["connection"] = "close"
@@ -160,6 +163,7 @@ class Gateway:
     async def _stream(
         self, request: Request, body: Stream, length: int | None, receive: Receive, send: Send
     ) -> bool:
+        transfers.begin_stream()
         gone = asyncio.ensure_future(_disconnected(receive))
         try:
             while not gone.done():

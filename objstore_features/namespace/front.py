@@ -8,7 +8,8 @@ from typing import Any, Protocol
 import psycopg
 
 from objstore_core.base.config import config
-from objstore_core.base.errors import CellUnavailable, ServiceUnavailable, SlowDown, StoreError
+from objstore_core.base.errors import CellUnavailable, ServiceUnavailable, StoreError
+from objstore_core.base.io import budget, transfers
 from objstore_core.base.io.incoming import Receive
 from objstore_features.namespace.directory import propagation
 from objstore_features.namespace.membership import Membership
@@ -42,7 +43,7 @@ class RoutedApi(Protocol):
 class Front:
     def __init__(self, application: Application, api: RoutedApi, router: Router) -> None:
         self._application, self._api, self._router = application, api, router
-        self._in_flight = 0
+        self._slots = budget.request_slots(config())
 
     def serve(
         self, here: Membership, scope: Scope, receive: Receive, send: Send
@@ -53,15 +54,17 @@ class Front:
 
     async def _route(self, here: Membership, scope: Scope, receive: Receive, send: Send) -> None:
         to = None
-        self._in_flight += 1
+        transfer = transfers.Transfer(self._slots, scope.get(transfers.FLOW))
         try:
             if here.is_isolated and scope["raw_path"] not in _PROBES:
                 raise isolation_error(here)
-            if self._in_flight > config().s3.inflight:
-                raise SlowDown()
+            if not transfer.has_slot and scope["raw_path"] not in _PROBES:
+                address = scope["client"][0] if scope.get("client") else ""
+                await transfer.wait_for_slot(address, config().s3.queue_timeout_s)
             to, receive = await self._api.locate(self._router, here, scope, receive)
             if to.cell != here.cell:
                 envelope = Envelope.of(scope, self._api.name, to, self._api.extra)
+                transfer.owner = envelope.bucket  # only its own cell knows the tenant
                 await forward(here, to, envelope, scope, receive, send)
                 return
         except TimeoutError:
@@ -73,7 +76,7 @@ class Front:
             await self._api.refuse(shown, scope, send)
             return
         finally:
-            self._in_flight -= 1
+            transfer.close()
         if to.changes_identities:
             await change_identities(
                 self._router, self._application, self._api, scope, receive, send

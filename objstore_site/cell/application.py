@@ -9,6 +9,7 @@ import logging
 import ssl
 from collections.abc import Callable, Sequence
 from concurrent.futures import ThreadPoolExecutor
+from contextlib import closing
 from functools import partial
 from importlib import import_module
 from typing import Any
@@ -29,7 +30,7 @@ from objstore_core.base import namespace
 from objstore_core.base.config import Config
 from objstore_core.base.db.pools import MISC
 from objstore_core.base.errors import CellUnavailable, OutdatedDatabase, StoreError
-from objstore_core.base.io import bridge
+from objstore_core.base.io import bridge, transfers
 from objstore_core.base.io.incoming import Receive
 from objstore_core.base.observability import logs, metrics
 from objstore_core.base.observability.request_log import AccessLog
@@ -108,7 +109,9 @@ class Application:
         elif scope["raw_path"] == PROBE_PATH:
             await self._answer_probe(send)
         else:
-            await self._operations.serve(scope, receive, send, is_trusted=is_trusted)
+            with closing(transfers.Transfer(None, scope.get(transfers.FLOW))) as transfer:
+                transfer.may_queue = False  # the other cell has accepted this work
+                await self._operations.serve(scope, receive, send, is_trusted=is_trusted)
 
     async def refuse(self, scope: Scope, receive: Receive, send: Send) -> None:
         await _refuse(send, scope["status"], "The request is too large or invalid to be forwarded.")

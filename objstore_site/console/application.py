@@ -11,6 +11,7 @@ import asyncio
 import logging
 from collections.abc import Callable, Iterator
 from concurrent.futures import ThreadPoolExecutor
+from contextlib import closing
 from tempfile import SpooledTemporaryFile
 from time import monotonic
 from typing import IO, Any, TypeVar
@@ -23,8 +24,8 @@ from objects import blocking
 from objstore_api.rest import problems
 from objstore_api.rest.transfers import Download, PendingResponse
 from objstore_core.base.config import Config
-from objstore_core.base.errors import EntityTooLarge, OutdatedDatabase, StoreError
-from objstore_core.base.io import bridge
+from objstore_core.base.errors import EntityTooLarge, OutdatedDatabase, Overloaded, StoreError
+from objstore_core.base.io import bridge, transfers
 from objstore_core.base.io.progress import StallWatchdog
 from objstore_core.base.observability import metrics
 from objstore_core.base.request_context import RequestContext, acting_as
@@ -43,7 +44,7 @@ Response = HttpResponse | StreamingHttpResponse
 
 # Of forms and JSON, which are read before authentication.
 BODY_BYTES = 3 << 20
-_IN_MEMORY_BYTES = 256 << 10
+_IN_MEMORY_BYTES = 64 << 10
 
 
 class Console:
@@ -58,10 +59,18 @@ class Console:
         self.history = RestHistory()
 
     async def __call__(self, scope: Message, receive: Receive, send: Send) -> None:
+        with closing(transfers.Transfer(None, scope.get(transfers.FLOW))) as transfer:
+            await self._serve(scope, receive, send, transfer)
+
+    async def _serve(
+        self, scope: Message, receive: Receive, send: Send, transfer: transfers.Transfer
+    ) -> None:
         began = monotonic()
         exchange = Exchange(scope, receive, send, self._timeout_s)
         with SpooledTemporaryFile(_IN_MEMORY_BYTES) as content:
+            transfer.may_queue = False  # no thread waits for memory
             response = await self._respond(scope, exchange, content)
+            transfer.may_queue = True
             if isinstance(response, Forward):
                 body = None if _streams_body(scope) else content
                 refusal = await forwarding.run(
@@ -73,10 +82,13 @@ class Console:
         context: RequestContext | None = getattr(response, "request_context", None)
         tenant_id = getattr(response, "tenant_id", None)
         bucket = getattr(response, "bucket", None)
+        transfer.owner = tenant_id and tenant_id.int
         try:
             if context and isinstance(response, PendingResponse):
                 with acting_as(context):
                     response = await self._finish(response, exchange)
+            if isinstance(response, Download):
+                response = await _admitted(response)
             await self._send(response, exchange)
         except StoreError as error:
             # The server closes the connection, so the client sees that the body is incomplete.
@@ -114,9 +126,11 @@ class Console:
             return problems.response_for(error)
         if self._is_outdated:
             return problems.response_for(OutdatedDatabase())
-        return await self._in_thread(self._run_django, exchange.environ(content, size))
+        environ = exchange.environ(content, size)
+        return await self._in_thread(self._run_django, environ, transfers.current.get())
 
-    def _run_django(self, environ: dict[str, Any]) -> Response:
+    def _run_django(self, environ: dict[str, Any], transfer: transfers.Transfer | None) -> Response:
+        transfers.current.set(transfer)
         response = self._django(environ, lambda *_: None)
         if isinstance(response, Download):
             response.detach()
@@ -157,6 +171,15 @@ class Console:
 
     async def _in_thread(self, function: Callable[..., T], *arguments: Any) -> T:
         return await asyncio.get_running_loop().run_in_executor(self._threads, function, *arguments)
+
+
+async def _admitted(download: Download) -> Response:
+    try:
+        await transfers.admit(transfers.DOWNLOAD_BYTES)
+    except Overloaded as error:
+        await download.reading.close()
+        return problems.response_for(error)
+    return download
 
 
 async def _stream(response: Response, next_piece: Callable[[], Any], exchange: Exchange) -> None:

@@ -9,7 +9,7 @@ from django.conf import settings
 from django.http import HttpResponse
 
 from objstore_api.rest import problems
-from objstore_core.base.errors import CellUnavailable
+from objstore_core.base.errors import CellUnavailable, Overloaded
 from objstore_features.namespace.transport import calls
 from objstore_features.namespace.transport.connection import Headers
 from objstore_features.namespace.transport.forwarding import Envelope, forward
@@ -47,6 +47,8 @@ async def run(
     except CellUnavailable as error:
         shown = calls.directory_unavailable(order.here) if order.to.changes_identities else error
         return order.refusal(shown) or problems.response_for(shown)
+    except Overloaded as error:
+        return problems.response_for(error)
     except TimeoutError:
         pass  # the client has stopped reading
     return None

@@ -17,6 +17,7 @@ import uvicorn
 from django.db import Error as DatabaseError
 from uvicorn.protocols.http.h11_impl import H11Protocol
 
+from objstore_api.s3.http import unsent
 from objstore_core.base import activation, namespace
 from objstore_core.base.compat import released_name
 from objstore_core.base.config import Config
@@ -32,6 +33,7 @@ HEAD_BYTES = 64 << 10
 SILENT_S = 30
 CONNECTIONS = 500
 SHUTDOWN_S = 5
+_UNSENT_BYTES = 128 << 10
 # How long a busy Django thread can keep the event loop waiting for the GIL.
 _SWITCH_S = 0.0005
 
@@ -51,6 +53,7 @@ class Connection(H11Protocol):
 
     def connection_made(self, transport: asyncio.Transport) -> None:  # type: ignore[override]
         super().connection_made(transport)
+        unsent.limit(transport, _UNSENT_BYTES)
         self._check_progress(None)
 
     def connection_lost(self, exc: Exception | None) -> None:

@@ -26,12 +26,12 @@ from typing import Any, NoReturn
 
 import uvloop
 
-from objstore_api.s3.http.connection import Connection
-from objstore_api.s3.http.connections import Connections
-from objstore_core.base import activation, backoff
+from objstore_api.s3.http.acceptor import Acceptor
+from objstore_api.s3.http.connections import PLAIN_BYTES, TLS_BYTES, Connections
+from objstore_core.base import activation, backoff, memory_plan
 from objstore_core.base.config import Config
 from objstore_core.base.errors import ConfigurationError
-from objstore_core.base.io import descriptors, malloc
+from objstore_core.base.io import budget, descriptors, malloc
 from objstore_core.base.proxies import behind_proxies
 from objstore_core.base.tls import server_context
 from objstore_site.local import privileges
@@ -62,7 +62,7 @@ _IDLE = 4
 # How long the head of a request may take to come.
 _HEAD_S = 30.0
 _HANDSHAKE_TIMEOUT_S = 10.0
-_TRIM_AFTER_S, _IDLE_CPU_SHARE = 30.0, 0.01
+_TRIM_AFTER_S, _IDLE_CPU_SHARE = 15.0, 0.01
 
 
 @dataclass(frozen=True)
@@ -264,8 +264,8 @@ def _work(config: Config, listener: _Listener, application: Any, parent: int) ->
         os._exit(code)
 
 
-async def _release_memory_when_idle() -> None:
-    """After a busy period. Health probes alone do not make a worker busy."""
+async def _release_memory() -> None:
+    """Cycles are collected only after a busy period. Health probes do not make a worker busy."""
     was_busy = True
     while True:
         before_s = time.process_time()
@@ -273,40 +273,35 @@ async def _release_memory_when_idle() -> None:
         is_busy = time.process_time() - before_s > _TRIM_AFTER_S * _IDLE_CPU_SHARE
         if was_busy and not is_busy:
             gc.collect()
-        if not is_busy:
-            malloc.release_freed_buffers()
+        malloc.release_freed_buffers()
         was_busy = is_busy
 
 
 async def _listen_for_http(
     config: Config, listener: _Listener, application: Any
-) -> tuple[Connections, list[asyncio.Server]]:
-    loop = asyncio.get_running_loop()
+) -> tuple[Connections, list[Acceptor]]:
+    budget.current()  # its metrics are there from the start
     connections = Connections(
         behind_proxies(application, config.proxy.trusted),
         keep_alive_s=config.s3.keep_alive_s,
         head_s=min(_HEAD_S, config.s3.keep_alive_s),
         stall_s=config.s3.idle_timeout_s,
         refusing=behind_proxies(application.refuse, config.proxy.trusted),
+        limit=memory_plan.transfer_bytes(config)
+        // 2
+        // (TLS_BYTES if listener.tls else PLAIN_BYTES),
     )
-
-    def accept() -> Connection:
-        if listener.idle is not None:
-            listener.idle.touch()
-        return connections()
-
-    servers = [
-        await loop.create_server(
-            accept,
-            sock=sock,
-            backlog=config.s3.backlog,
-            ssl=listener.tls,
-            ssl_handshake_timeout=_HANDSHAKE_TIMEOUT_S if listener.tls else None,
-            ssl_shutdown_timeout=config.s3.idle_timeout_s if listener.tls else None,
-        )
-        for sock in listener.sockets
-    ]
-    return connections, servers
+    tls: dict[str, Any] = {}
+    if listener.tls is not None:
+        tls = {
+            "ssl": listener.tls,
+            "ssl_handshake_timeout": _HANDSHAKE_TIMEOUT_S,
+            "ssl_shutdown_timeout": config.s3.idle_timeout_s,
+        }
+    for sock in listener.sockets:
+        sock.listen(config.s3.backlog)
+    on_accept = None if listener.idle is None else listener.idle.touch
+    return connections, [Acceptor(sock, connections, on_accept, tls) for sock in listener.sockets]
 
 
 async def _serve(config: Config, listener: _Listener, application: Any) -> int:
@@ -328,7 +323,7 @@ async def _serve(config: Config, listener: _Listener, application: Any) -> int:
     else:
         connections, servers = await _listen_for_http(config, listener, application)
     watching = asyncio.create_task(connections.watch())
-    trimming = asyncio.create_task(_release_memory_when_idle())
+    trimming = asyncio.create_task(_release_memory())
     broken = asyncio.create_task(application.wait_until_broken())
     broken.add_done_callback(lambda _: told.set())
     idle = None

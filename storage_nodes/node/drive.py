@@ -303,6 +303,9 @@ class Drive:
 
     def _publish(self, file: OpenFile, *, if_taken: _IfTaken) -> None:
         folder = self._folders.open(file.name.folder)
+        status = os.fstat(file.fd.fd)
+        if status.st_blocks * 512 - status.st_size > 64 << 10:  # its upload ended the segment early
+            self.disk.trim(file.fd.fd, status.st_size)
         _before_fsync.hit()
         self.disk.fsync(file.fd.fd)
         _before_link.hit()

@@ -23,7 +23,7 @@ from storage_nodes.located import Located
 from storage_nodes.policy import policy
 from storage_nodes.read import page_cache
 from storage_nodes.read.reader import Reader
-from storage_nodes.read.remote import Span, is_remote
+from storage_nodes.read.remote import SPAN_BYTES, Span, is_remote
 from storage_nodes.read.shard_reads import OpenShard
 from storage_nodes.read.window import striping_of
 
@@ -45,9 +45,12 @@ class Stream:
         "_locateds",
         "_reader",
         "_refresh",
+        "_rest",
         "_span",
         "_stop",
         "_windows",
+        "is_remote",
+        "window",
     )
 
     def __init__(self, reader: Reader, *args: Any, **kwargs: Any) -> None:
@@ -76,10 +79,16 @@ class Stream:
         self._stop = stop
         self._windows = windows(locateds, start, stop)
         self._ahead: asyncio.Task[Piece] | None = None
+        self._rest: tuple[Located, int, int] | None = None
+        # The consumer may change this between pieces. Above `WINDOW`, it allows spans. At `BLOCK`,
+        # nothing is read ahead or held open.
+        self.window = SPAN_BYTES
+        self.is_remote = False
 
     async def next(self) -> Piece:
         """The next piece; empty at the end."""
-        if self._cached is not None:
+        is_slow = self.window <= BLOCK
+        if self._cached is not None and not is_slow:
             await asyncio.sleep(0)  # a fast client must not keep the loop to itself
             if self._ahead is None and (cached := self._next_cached()):
                 self._at += len(cached)
@@ -90,6 +99,9 @@ class Stream:
         self._ahead = task
         piece = await asyncio.shield(task)
         self._at += len(piece)
+        if is_slow:
+            self._ahead = self._cached = self._span = None
+            return piece
         self._ahead = None if self._cached and self._reader.threads is None else self._start()
         return piece
 
@@ -101,16 +113,25 @@ class Stream:
         """Stop reading ahead. Harmless when repeated."""
         task, self._ahead = self._ahead, None
         self._windows, self._locateds = iter(()), ()
-        self._span = self._cached = None
+        self._span = self._cached = self._rest = None
         if task is not None:
             task.cancel()
             await asyncio.wait([task])
             if not task.cancelled():
                 task.exception()
 
+    def _next_window(self) -> tuple[Located, int, int] | None:
+        window, self._rest = self._rest or next(self._windows, None), None
+        if window is None or window[2] - window[1] <= self.window:
+            return window
+        located, start, stop = window
+        cut = _cut(located, start, self.window)
+        self._rest = (located, cut, stop)
+        return located, start, cut
+
     def _next_cached(self) -> Piece | None:
         """The next window if it is where the last one was. Otherwise, start reading it."""
-        if self._cached is None or (window := next(self._windows, None)) is None:
+        if self._cached is None or (window := self._next_window()) is None:
             return None
         (previous, shards), (located, start, stop) = self._cached, window
         if located is previous and (piece := page_cache.read(located, shards, start, stop)):
@@ -119,7 +140,7 @@ class Stream:
         return None
 
     def _start(self) -> "asyncio.Task[Piece] | None":
-        if (window := next(self._windows, None)) is None:
+        if (window := self._next_window()) is None:
             return None
         threads = self._reader.threads
         if threads is not None and self._cached is not None and self._cached[0] is window[0]:
@@ -162,11 +183,12 @@ class Stream:
         if len(found) != length:
             raise NotEnoughShards("The data no longer exists.")
         self._windows = windows(self._locateds, self._at + length, self._stop)
+        self._rest = None
         return found
 
     async def _quickly(self, located: Located, start: int, stop: int) -> Piece | None:
         """What lies in the page cache, or on healthy drives of other hosts."""
-        if self._span and (ahead := self._span.cut(located, start, stop)):
+        if self._span and self.window > WINDOW and (ahead := self._span.cut(located, start, stop)):
             return ahead
         self._span = None
         if located.record_size is not None:
@@ -179,7 +201,10 @@ class Stream:
         shards = await self._data_shards(located)
         if shards is None:
             return None
-        if any(map(is_remote, shards)):
+        self.is_remote = any(map(is_remote, shards))
+        if self.is_remote:
+            if self.window <= WINDOW:
+                return await self._reader.remote.read(located, start, stop)
             limit = min(located.length, start + self._stop - self._at)
             self._span = await self._reader.remote.span(located, start, stop, limit)
             return self._span.cut(located, start, stop)
@@ -228,14 +253,14 @@ def windows(
         base = end
 
 
-def _cut(located: Located, at: int) -> int:
+def _cut(located: Located, at: int, size: int = WINDOW) -> int:
     """Where a window that begins at `at` of the extent should end."""
     if located.record_size is not None:
         shift, step = located.skip, BLOCK
-    elif (stripe := striping_of(located).stripe_size) <= WINDOW:
+    elif (stripe := striping_of(located).stripe_size) <= size:
         shift, step = located.offset, stripe
     else:
         assert located.cell_size is not None
-        shift, step = located.offset, min(located.cell_size, WINDOW)
-    end = (at + shift + WINDOW) // step * step - shift
+        shift, step = located.offset, min(located.cell_size, size)
+    end = (at + shift + size) // step * step - shift
     return max(end, at + 1)

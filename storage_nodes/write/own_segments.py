@@ -148,11 +148,11 @@ class OwnSegments:
         for segment_id, until in list(self._leased.items()):
             if until is not None and until < now:
                 self.forget(segment_id)
-                continue
-            try:
-                await self._rows.renew(segment_id)
-            except (StoreError, psycopg.Error) as why:
-                log.warning("the lease of segment %s was not renewed: %s", segment_id, why)
+        try:
+            if self._leased:
+                await self._rows.renew_all(list(self._leased))
+        except (StoreError, psycopg.Error) as why:
+            log.warning("The leases of uploads were not renewed: %s", why)
 
     def _place(self, code: StoragePolicy, segment_id: UUID) -> list[int]:
         drives = in_group(self._fleet.healthy(), code)

@@ -57,14 +57,19 @@ class SegmentWriter:
             if self._filled == sink.unit_size:
                 await self._send()
 
-    async def finish(self) -> list[Stored]:
-        """Everything durable, in order. Settle each when the commit's outcome is known."""
+    async def pause(self) -> None:
+        """Make all that was fed durable, and free the buffers. More bytes begin a new segment."""
         if self._filled:
             await self._send()
         if self._sink is not None:
             await self._end_segment()
+        self._filling = self._spare = memoryview(bytearray(0))
         await self._finished()
         self._begun.clear()
+
+    async def finish(self) -> list[Stored]:
+        """Everything durable, in order. Settle each when the commit's outcome is known."""
+        await self.pause()
         self._segments.finished(self._stored)
         return self._stored
 

@@ -225,3 +225,16 @@ async def test_a_row_that_makes_no_sense_is_refused(bench: Bench, sql: str) -> N
 
     with pytest.raises(psycopg.errors.CheckViolation):
         await bench.ask(sql, pack)
+
+
+async def test_leases_are_renewed_together_and_only_by_their_owner(bench):
+    ids = [new_id() for _ in range(3)]
+    for segment_id, rows in zip(ids, (bench.rows, bench.rows, bench.other), strict=True):
+        await rows.open_own(segment_id, "rep-1", [0], None)
+    expire = "UPDATE segment SET lease_until = 'epoch' WHERE id = ANY(%s) RETURNING id"
+    await bench.lanes.fetch("misc", expire, (ids,))
+
+    await bench.rows.renew_all(ids)
+
+    leased = "SELECT id FROM segment WHERE id = ANY(%s) AND lease_until > now()"
+    assert {row[0] for row in await bench.lanes.fetch("misc", leased, (ids,))} == set(ids[:2])

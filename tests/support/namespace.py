@@ -135,6 +135,9 @@ class MemoryWriter:
     async def feed(self, piece: bytes) -> None:
         self._segments._bytes[self._segment].extend(piece)
 
+    async def pause(self):
+        pass
+
     async def finish(self) -> list[Stored]:
         size = len(self._segments._bytes[self._segment])
         return [self._segments._stored(self._segment, 0, None, size, "writing")]

@@ -43,6 +43,12 @@ class Wire:
     def get_write_buffer_size(self) -> int:
         return self.waiting
 
+    def set_write_buffer_limits(self, high, low):
+        pass
+
+    def setsockopt(self, level, name, value):
+        self.unsent_limit = value
+
     def write(self, data: bytes) -> None:
         self.writes.append(bytes(data))
 

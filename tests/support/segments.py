@@ -209,6 +209,10 @@ class MemoryRows:
         row.confirmed = list(confirmed) if confirmed is not None else row.confirmed
         return True
 
+    async def renew_all(self, segment_ids):
+        for segment_id in segment_ids:
+            await self.renew(segment_id)
+
     async def seal(self, segment_id: UUID, epoch: int, size: int, confirmed: Sequence[int]) -> bool:
         row = self.rows[segment_id]
         if row.state != "open":

@@ -11,21 +11,20 @@ Everything happens on the loop's thread. A server that parses on threads of its 
 request over several times, and each hand-over costs more than all that is done here (ADR 0011).
 
 Promise: a request whose framing is doubtful is refused and its connection closed; nothing is read
-ahead of the application by more than `READ_AHEAD`; answers leave in the order of their requests;
-head and body of a small answer leave in one write.
+ahead of the application by more than its `Flow` allows; answers leave in the order of their
+requests; head and body of a small answer leave in one write.
 """
 
 from __future__ import annotations
 
 import asyncio
-from collections import deque
+from collections import OrderedDict, deque
 from typing import Protocol, cast
 
 import httptools
 
 from objstore_api.s3.http import behind_head, raw_target, unsent
 from objstore_api.s3.http.exchange import (
-    READ_AHEAD,
     Application,
     Exchange,
     Headers,
@@ -33,7 +32,7 @@ from objstore_api.s3.http.exchange import (
     Refusal,
     http_scope,
 )
-from objstore_core.base.io import load
+from objstore_core.base.io import load, transfers
 
 # Bytes that bring the parser to no end: of a head, of trailers, of a chunk's extensions.
 HEAD_BYTES = 64 << 10
@@ -56,6 +55,8 @@ class Company(Protocol):
     application: Application
     refusing: Application
     is_stopping: bool
+    open: set[Connection]
+    idle: OrderedDict[Connection, None]
 
     def write_later(self, one: Connection, last: bytes) -> None: ...
 
@@ -71,9 +72,8 @@ class Connection(asyncio.Protocol):
     __slots__ = (
         "_connections", "_has_begun", "_headers", "_in_head", "_is_broken", "_is_eof", "_parser",
         "_peer", "_reading", "_since", "_skipped", "_stalled_since", "_start", "_unfinished",
-        "_unparsed", "_untaken", "_url", "_waiting", "answering", "is_tls", "loop",
-        "tls_version", "transport",
-        "unread",
+        "_unparsed", "_untaken", "_url", "_waiting", "answering", "flow", "is_tls", "loop",
+        "tls_version", "transport", "unread", "unsent_limit",
     )  # fmt: skip
 
     transport: asyncio.Transport
@@ -89,6 +89,8 @@ class Connection(asyncio.Protocol):
         self._waiting: deque[Exchange] = deque()
         # There while the client has not read enough of what was sent.
         self.unread: asyncio.Future[None] | None = None
+        self.flow = transfers.Flow()
+        self.unsent_limit = 0
         self._stalled_since = 0.0
         self._untaken = 0
         self._since = self.loop.time()
@@ -105,7 +107,7 @@ class Connection(asyncio.Protocol):
         self.transport = cast(asyncio.Transport, transport)
         self._peer = transport.get_extra_info("peername")
         tls = transport.get_extra_info("ssl_object")
-        self.is_tls = tls is not None
+        self.is_tls = self.flow.is_tls = tls is not None
         self.tls_version = None if tls is None else (tls.version() or "").removeprefix("TLSv")
         self._connections.came(self)
 
@@ -202,6 +204,8 @@ class Connection(asyncio.Protocol):
             raise _Refused
         keeps_alive = self._parser.should_keep_alive()
         exchange = self._reading = Exchange(self, self._scope(), keeps_alive)
+        exchange.scope[transfers.FLOW] = self.flow
+        self.flow.is_receiving = True
         self._in_head = False
         self._unfinished = 0
         if self.answering is None:
@@ -214,14 +218,15 @@ class Connection(asyncio.Protocol):
     def on_body(self, body: bytes) -> None:
         self._unfinished = 0
         assert self._reading is not None
-        if self._reading.take(body) > READ_AHEAD:
+        if self._reading.take(body) > self.flow.read_ahead:
             self.transport.pause_reading()
 
     def on_message_complete(self) -> None:
         if self._skipped:
             return
         self._unfinished = 0
-        self._has_begun = False
+        self._has_begun = self.flow.is_receiving = False
+        self._headers = []
         exchange, self._reading = self._reading, None
         assert exchange is not None
         exchange.is_whole = True
@@ -236,6 +241,8 @@ class Connection(asyncio.Protocol):
     def over(self, exchange: Exchange, last: bytes = b"") -> None:
         """An answer ends with these bytes: the next request's turn, or the connection's end."""
         self.answering = None
+        if self in self._connections.open:
+            self._connections.idle[self] = None
         is_alone = load.is_alone
         load.end_request()
         self._since = self.loop.time()
@@ -318,6 +325,7 @@ class Connection(asyncio.Protocol):
 
     def _answer(self, exchange: Exchange) -> None:
         self.answering = exchange
+        self._connections.idle.pop(self, None)
         load.begin_request(id(self))
         exchange.task = self.loop.create_task(exchange.run(self._connections.application))
 

@@ -9,16 +9,27 @@ from __future__ import annotations
 
 import asyncio
 import logging
+import socket
+from collections import OrderedDict
+from contextlib import suppress
+from itertools import islice
 
 from objstore_api.s3.http import unsent
 from objstore_api.s3.http.connection import Connection
 from objstore_api.s3.http.exchange import Application, bare_refusal
 from objstore_core.base.io import descriptors
+from objstore_core.base.observability import metrics
 
 log = logging.getLogger("s3.connections")
 
 _TELL_EVERY_S = 60.0
 _DRAIN_POLL_S = 0.25
+# For shards and the database, unless that is over half of what the process may open.
+_OTHER_DESCRIPTORS = 2048
+# What an idle connection may take, here and in the kernel.
+PLAIN_BYTES, TLS_BYTES = 6 << 10, 96 << 10
+_EVICTION_CANDIDATES = 16
+_STALLED_S = 2.0
 
 
 class Connections:
@@ -36,17 +47,26 @@ class Connections:
         head_s: float,
         stall_s: float,
         refusing: Application = bare_refusal,
+        limit: int | None = None,
     ) -> None:
         self.application = application
         self.refusing = refusing
         self.open: set[Connection] = set()
+        # Those without a request, the longest idle first.
+        self.idle: OrderedDict[Connection, None] = OrderedDict()
+        # Sockets that were accepted, and when, until their TLS handshake is over.
+        self.connecting: OrderedDict[socket.socket, tuple[float, asyncio.Task[None]]] = (
+            OrderedDict()
+        )
         self.is_stopping = False
         self._all_gone: asyncio.Future[None] | None = None
         self._later: list[tuple[Connection, bytes]] = []
         self._keep_alive_s = keep_alive_s
         self._head_s = head_s
         self._stall_s = stall_s
-        self._most = descriptors.allowed() // 2
+        allowed = descriptors.allowed()
+        self._descriptors = allowed - min(allowed // 2, _OTHER_DESCRIPTORS)
+        self._most = limit or self._descriptors
         self._told_at = -_TELL_EVERY_S
 
     def __call__(self) -> Connection:
@@ -102,23 +122,56 @@ class Connections:
             if not one.transport.is_closing():
                 one.transport.write(last)
 
-    def came(self, one: Connection) -> None:
-        """A connection has been made. One too many is closed at once: half of what the process may
-        have open is for the drives, however many clients there are.
-        """
-        self.open.add(one)
-        if len(self.open) <= self._most:
-            return
-        one.transport.abort()
-        now = one.loop.time()
+    @property
+    def is_full(self) -> bool:
+        """Each request is left a second descriptor, for a spool or a connection to another cell."""
+        count, busy = len(self.open) + len(self.connecting), len(self.open) - len(self.idle)
+        return count >= self._most or count + busy >= self._descriptors
+
+    def accepted(self, client: socket.socket, connecting: asyncio.Task[None]) -> None:
+        """At the limit, make room. The new connection is closed only if all others are busy."""
+        is_refused = self.is_full and not self.evict()
+        self.connecting[client] = (connecting.get_loop().time(), connecting)
+        if is_refused:
+            _hang_up(client)
+
+    def evict(self) -> bool:
+        """Close a stalled handshake, or else the longest idle connection."""
+        now = asyncio.get_running_loop().time()
         if now - self._told_at >= _TELL_EVERY_S:
             self._told_at = now
             log.warning(
-                "Connection limit reached; rejecting connections", extra={"open": self._most}
+                "Connection limit reached; closing idle connections", extra={"open": len(self.open)}
             )
+        self.write_now()
+        oldest = islice(self.idle, _EVICTION_CANDIDATES)
+        one = next((one for one in oldest if not one.transport.get_write_buffer_size()), None)
+        if self.connecting and now - next(iter(self.connecting.values()))[0] > _STALLED_S:
+            _hang_up(self.connecting.popitem(last=False)[0])
+        elif one is not None:
+            self.gone(one)
+            one.transport.abort()
+        else:
+            return False
+        metrics.connections_evicted.add()
+        return True
+
+    def came(self, one: Connection) -> None:
+        """A connection has been made."""
+        self.open.add(one)
+        self.idle[one] = None
+        metrics.connections.set(len(self.open))
 
     def gone(self, one: Connection) -> None:
         """A connection has ended."""
         self.open.discard(one)
+        self.idle.pop(one, None)
+        metrics.connections.set(len(self.open))
         if self._all_gone is not None and not self.open and not self._all_gone.done():
             self._all_gone.set_result(None)
+
+
+def _hang_up(client: socket.socket) -> None:
+    """Its transport then sees the end, and closes it."""
+    with suppress(OSError):
+        client.shutdown(socket.SHUT_RDWR)

@@ -18,8 +18,10 @@ from http import HTTPStatus
 from operator import itemgetter
 from typing import Any, Protocol
 
+from objstore_api.s3.http import unsent
 from objstore_api.s3.http.header_names import WIRE_SPELLING
-from objstore_core.base.io.streams import next_of
+from objstore_core.base.io.streams import SMALL, next_of
+from objstore_core.base.io.transfers import FAST_READ_AHEAD, Flow
 
 log = logging.getLogger("s3.exchange")
 
@@ -29,8 +31,10 @@ Send = Callable[[Message], Awaitable[None]]
 Application = Callable[[Message, Receive, Send], Awaitable[None]]
 Headers = list[tuple[bytes, bytes]]
 
-# Bytes of a body kept for an application that has not asked for them.
-READ_AHEAD = 512 << 10
+# Most bytes of a body kept for an application that has not asked for them; see `Flow.read_ahead`.
+READ_AHEAD = FAST_READ_AHEAD
+# TLS keeps a buffer as large as the largest write for as long as the connection lasts.
+_TLS_WRITE_BYTES = 128 << 10
 
 # What a piece takes beside its bytes: a body may come in pieces of one byte.
 _EACH_BYTES = 64
@@ -90,6 +94,8 @@ class Line(Protocol):
     tls_version: str | None
     loop: asyncio.AbstractEventLoop
     answering: Exchange | None
+    flow: Flow
+    unsent_limit: int
     # There while the client has not read enough of what was sent.
     unread: asyncio.Future[None] | None
 
@@ -141,7 +147,8 @@ class Exchange:
                 kept = len(self._chunks)
                 chunk = next_of(self._chunks)
                 self._size -= len(chunk) + _EACH_BYTES * (kept - len(self._chunks))
-                if not self.is_whole and self._size <= READ_AHEAD:
+                is_fast = self._connection.flow.read_ahead == READ_AHEAD
+                if is_fast and not self.is_whole and self._size <= READ_AHEAD:
                     self._connection.transport.resume_reading()
                 self._has_ended = self.is_whole and not self._chunks
                 return {"type": "http.request", "body": chunk, "more_body": not self._has_ended}
@@ -154,6 +161,8 @@ class Exchange:
                 self._may_continue = False
                 if self._is_expected():
                     self._connection.transport.write(_CONTINUE)
+            if not self.is_whole:
+                self._connection.transport.resume_reading()
             self._waiter = self._connection.loop.create_future()
             await self._waiter
 
@@ -175,11 +184,29 @@ class Exchange:
                 body += b"0\r\n\r\n"
         head, self._head = self._head, None
         if head is not None:
-            body = head + body if len(body) <= READ_AHEAD else self._apart(head, body)
+            body = head + body if len(body) < SMALL else self._apart(head, body)
         if message.get("more_body"):
-            connection.transport.write(body)
-        else:
+            await self._write(body)
+        elif len(body) <= SMALL:
             connection.over(self, body)
+        else:
+            await self._write(body)
+            connection.over(self)
+
+    async def _write(self, body: bytes) -> None:
+        """Return once the kernel has it, so that the application holds one piece at a time."""
+        connection, transport = self._connection, self._connection.transport
+        limit = 1 << (max(len(body), SMALL) - 1).bit_length() >> 1
+        if limit != connection.unsent_limit:
+            connection.unsent_limit = limit
+            unsent.limit(transport, limit)
+        rest = memoryview(body)
+        step = _TLS_WRITE_BYTES if connection.is_tls else len(rest)
+        while rest and not transport.is_closing():
+            transport.write(rest[:step])
+            rest = rest[step:]
+            while connection.unread is not None:
+                await connection.unread
 
     def take(self, chunk: bytes) -> int:
         """Keep a piece of the body; how many bytes are kept now."""

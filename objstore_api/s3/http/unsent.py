@@ -3,6 +3,7 @@
 from __future__ import annotations
 
 import asyncio
+import socket
 import sys
 from contextlib import suppress
 from fcntl import ioctl
@@ -18,3 +19,15 @@ def size(transport: asyncio.Transport) -> int:
     with suppress(OSError, ValueError):  # closed at this moment
         waiting += int.from_bytes(ioctl(sock.fileno(), TIOCOUTQ, bytes(4)), sys.byteorder)
     return waiting
+
+
+def limit(transport: asyncio.Transport, size_bytes: int) -> None:
+    """Let only this much wait in the kernel, and next to nothing here.
+
+    The kernel would take megabytes for a slow client, and a container is charged for them. Bytes
+    in flight do not count, so a distant client is not slowed down.
+    """
+    transport.set_write_buffer_limits(high=4096, low=0)
+    if (sock := transport.get_extra_info("socket")) is not None:
+        with suppress(OSError, ValueError):  # closed at this moment
+            sock.setsockopt(socket.IPPROTO_TCP, socket.TCP_NOTSENT_LOWAT, size_bytes)

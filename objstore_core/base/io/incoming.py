@@ -13,7 +13,7 @@ from time import monotonic
 from typing import Any
 
 from objstore_core.base.errors import IncompleteBody, RequestTimeout
-from objstore_core.base.io import progress
+from objstore_core.base.io import progress, transfers
 from objstore_core.base.io.streams import SMALL, Body, Whole
 
 Receive = Callable[[], Awaitable[dict[str, Any]]]
@@ -127,6 +127,8 @@ async def gathered(body: Body) -> Body:
     """The body as `Whole` when its length says it is small; itself otherwise."""
     if body.length is None or body.length > SMALL:
         return body
+    if (transfer := transfers.current.get()) is not None and transfer.flow.is_receiving:
+        transfer.try_admit(transfers.DOWNLOAD_BYTES)  # a slow client then takes no request's slot
     first = await body.read()
     if not first:
         return Whole(b"", body.trailer)

@@ -12,6 +12,7 @@ from collections.abc import AsyncIterator
 from typing import Protocol
 
 from objstore_core.base.errors import EntityTooLarge
+from objstore_core.base.io import transfers
 
 PIECE = 1 << 20
 # A body up to this size is read into memory before anything else is done with it.
@@ -90,6 +91,8 @@ async def read_all(body: Body, limit: int) -> bytes:
         return body.content
     if body.length is not None and body.length > limit:
         raise EntityTooLarge(max_size_allowed=limit)
+    if (expected := limit if body.length is None else body.length) > SMALL:
+        await transfers.admit(2 * expected)  # the pieces, and then their copy
     gathered: list[bytes] = []
     size = 0
     while piece := await body.read():

@@ -1,8 +1,9 @@
 """Bodies whose length nobody announced (`Transfer-Encoding: chunked`): read to the end first.
 
 Where bytes go depends on how many there are, so such a body is held until its end is known: in
-memory up to a mebibyte, beyond that in a file without a name, which vanishes with the process. The
-file is encrypted with a key that exists only in memory: the object may be one to be encrypted.
+memory up to a mebibyte if the budget allows, or else in a file without a name, which vanishes with
+the process. The file is encrypted with a key that exists only in memory: the object may be one to
+be encrypted.
 """
 
 from __future__ import annotations
@@ -16,13 +17,16 @@ from typing import IO
 from cryptography.hazmat.primitives.ciphers import Cipher, algorithms, modes
 
 from objstore_core.base.errors import EntityTooLarge, IncompleteBody
-from objstore_core.base.io.streams import PIECE, Body, Whole
+from objstore_core.base.io import transfers
+from objstore_core.base.io.streams import PIECE, SMALL, Body, Whole
 
 
 async def announced(body: Body, *, expected: int | None, limit: int, directory: Path) -> Body:
     """The same bytes with their length; `EntityTooLarge` beyond `limit`, `IncompleteBody` when
     others were `expected`.
     """
+    if expected is None or expected > SMALL:
+        await transfers.admit(transfers.UPLOAD_BYTES)
     held: list[bytes] = []
     size = 0
     file: Spool | None = None
@@ -33,8 +37,10 @@ async def announced(body: Body, *, expected: int | None, limit: int, directory: 
             if size > limit:
                 raise EntityTooLarge(max_size_allowed=limit)
             held.append(piece)
-            if size > PIECE:
+            del piece  # the next wait may be long
+            if file or size > PIECE or (size > SMALL and not transfers.try_hold(size)):
                 if file is None:
+                    transfers.try_hold(0)
                     file = await loop.run_in_executor(None, Spool, directory)
                 await loop.run_in_executor(None, file.writelines, held)
                 held = []

@@ -103,7 +103,8 @@ class S3:
     default_cors_origins: tuple[str, ...] = setting("", "Origins that browsers may use with a bucket that has no CORS rules; `*` and `?` are wildcards. `objstore server` takes them from `MINIO_API_CORS_ALLOW_ORIGIN`, or allows all.")
     empty_put_without_length: bool = setting("false", "Take a PUT with neither `Content-Length` nor `Transfer-Encoding` as empty, as `objstore server` does. Otherwise it gets 411, as at AWS.")
     domains: tuple[str, ...] = setting("localhost,s3.localhost", "Domains for virtual-hosted addressing (`bucket.DOMAIN`).")
-    inflight: int = setting("1024", "Maximum concurrent requests per worker; further requests get 503 SlowDown.", kind=text.positive)
+    inflight: int = setting("1024", "Maximum requests at work in one worker; further ones are queued. Transfers of large bodies are limited by [memory](memory.md) instead.", kind=text.positive)
+    queue_timeout_s: float = setting("10", "How long a new request waits for its turn, or for memory, before it gets 503 SlowDown.", kind=text.number)
     retry_after_s: int = setting("1", "Seconds in the `Retry-After` header of a 503.", kind=text.positive)
     max_skew_s: int = setting("900", "Maximum clock skew of a signed request.", kind=text.positive)
     idle_timeout_s: float = setting("60", "Idle timeout while transferring a body.", kind=text.positive_number)
@@ -111,7 +112,7 @@ class S3:
     stall_timeout_s: float = setting("25", "A request that waits this long for drives or the database without any progress fails with 503.", kind=text.positive_number)
     signature_v2: bool = setting("true", "Accept AWS Signature Version 2, in the header and in presigned URLs.")
     access_log: bool = setting("true", "One JSON line per request at level info.")
-    backlog: int = setting("1024", "Connections the kernel queues before they are accepted.", kind=text.positive)
+    backlog: int = setting("4096", "Connections the kernel queues before they are accepted.", kind=text.positive)
 
 
 @dataclass(frozen=True, kw_only=True)
@@ -261,7 +262,7 @@ class Packing:
     open_max_s: float = setting("900", "Age at which any pack segment is sealed.", kind=text.positive_number)
     lag_s: float = setting("1.0", "A replica that lags this far behind the write quorum is closed.", kind=text.positive_number)
     lease_s: float = setting("30", "Duration of a worker's lease on its open segments.", kind=text.positive_number)
-    memory_budget: int = setting("64MiB", "Memory per worker for buffering small uploads; the excess goes to a temporary file.", kind=text.size)
+    memory_budget: int = setting("320MiB", "Most memory per worker for uploads on their way to the drives; others wait, or go to a temporary file. The host's [memory budget](memory.md) may allow less.", kind=text.size)
 
 
 @dataclass(frozen=True, kw_only=True)

@@ -54,6 +54,8 @@ class Connection(asyncio.BufferedProtocol):
         # Of a body with a Content-Length; otherwise 0.
         self._missing_bytes = 0
         self._buffered_bytes = 0
+        self.read_ahead = _READ_AHEAD_BYTES
+        self._is_paused = False
         self._is_head_request = self._keeps_alive = False
         self._readable = asyncio.Event()
         self._writable = asyncio.Event()
@@ -80,6 +82,7 @@ class Connection(asyncio.BufferedProtocol):
         self._head, self._is_head_request = None, method == "HEAD"
         self.is_request_sent = self.is_response_complete = False
         self.may_send_body.clear()
+        self.read_ahead = _READ_AHEAD_BYTES
         lines = [b"%b %b HTTP/1.1" % (method.encode(), target), *map(b": ".join, headers)]
         self._transport.write(b"\r\n".join(lines) + b"\r\n\r\n" + body)
 
@@ -101,9 +104,9 @@ class Connection(asyncio.BufferedProtocol):
                 return b""
             await self._wait()
         piece = self._pieces.popleft()
-        was_full = self._buffered_bytes > _READ_AHEAD_BYTES
         self._buffered_bytes -= len(piece)
-        if was_full and self._buffered_bytes <= _READ_AHEAD_BYTES and not self.is_closed:
+        if self._is_paused and self._buffered_bytes < self.read_ahead and not self.is_closed:
+            self._is_paused = False
             self._transport.resume_reading()
         return piece
 
@@ -131,7 +134,7 @@ class Connection(asyncio.BufferedProtocol):
 
     def get_buffer(self, sizehint: int) -> memoryview:
         if not self._buffer:
-            size = min(self._missing_bytes, _PIECE_BYTES) or _PARSED_BYTES
+            size = min(self._missing_bytes, _PIECE_BYTES, self.read_ahead) or _PARSED_BYTES
             self._buffer = memoryview(unfilled(size))
         return self._buffer
 
@@ -179,10 +182,10 @@ class Connection(asyncio.BufferedProtocol):
 
     def on_body(self, body: bytes | memoryview) -> None:
         self._missing_bytes = max(0, self._missing_bytes - len(body))
-        was_full = self._buffered_bytes > _READ_AHEAD_BYTES
         self._pieces.append(body)
         self._buffered_bytes += len(body)
-        if not was_full and self._buffered_bytes > _READ_AHEAD_BYTES:
+        if not self._is_paused and self._buffered_bytes >= self.read_ahead:
+            self._is_paused = True
             self._transport.pause_reading()
 
     def on_message_complete(self) -> None:

@@ -13,7 +13,9 @@ import msgspec
 
 from objstore_core.base.config import config
 from objstore_core.base.errors import CellUnavailable
+from objstore_core.base.io import transfers
 from objstore_core.base.io.incoming import Receive
+from objstore_core.base.io.window import SMALLEST, Window
 from objstore_core.base.observability import metrics
 from objstore_features.namespace.membership import Membership
 from objstore_features.namespace.routing import Destination
@@ -30,6 +32,8 @@ REFUSED_HEADER = b"x-objstore-refused"
 CELL_HEADER = b"x-objstore-served-by"
 STALE_HEADER = b"x-objstore-stale-read"
 _OURS = frozenset({ENVELOPE_HEADER, trust.HEADER})
+# What a slow transfer holds, most of it in the buffers of TLS.
+_RELAY_BYTES = 768 << 10
 _HOP_BY_HOP = frozenset({b"connection", b"transfer-encoding", b"keep-alive"})
 
 
@@ -62,10 +66,12 @@ async def forward(
     receive: Receive,
     send: Send,
 ) -> None:
-    """Raises `CellUnavailable` only before the response has begun.
+    """Raises `CellUnavailable` and `Overloaded` only before the response has begun.
 
     A response that breaks off is left without its end, which closes the client's connection.
     """
+    if _is_large(scope["headers"]):
+        await transfers.admit(_RELAY_BYTES)
     can_repeat = scope["method"] in ("GET", "HEAD") and not _has_body(scope["headers"])
     try:
         await _Relay(pool_of(here, to.cell), envelope, scope, receive, send).run(can_repeat)
@@ -88,6 +94,7 @@ class _Relay:
         self._pool, self._envelope = pool, envelope
         self._scope, self._receive, self._send = scope, receive, send
         self._is_client_gone = False
+        self._window = Window()
 
     async def run(self, can_repeat: bool) -> None:
         outcome = "unreachable"
@@ -98,6 +105,8 @@ class _Relay:
                 head = await self._pool.wait(connection, connection.head())
                 await self._check(head, can_repeat)
                 outcome = "stale" if self._envelope.is_stale else "served"
+                if can_repeat and not connection.is_response_complete and _is_large(head.headers):
+                    await transfers.admit(_RELAY_BYTES)
                 await self._download(connection, head)
             except CellUnavailable:
                 if self._is_client_gone:
@@ -106,6 +115,7 @@ class _Relay:
                     raise
             finally:
                 upload.cancel()
+                self._window.close()
                 self._pool.give_back(connection)
         finally:
             metrics.namespace_forwarded.add((self._pool.cell, outcome))
@@ -117,6 +127,7 @@ class _Relay:
         headers.append((ENVELOPE_HEADER, msgspec.json.encode(self._envelope)))
         query = scope["query_string"]
         connection.begin(scope["method"], scope["raw_path"] + (query and b"?" + query), headers)
+        connection.read_ahead = SMALLEST
         connection.is_request_sent = not _has_body(headers)
         return asyncio.create_task(self._upload(connection, dict(headers)))
 
@@ -160,11 +171,14 @@ class _Relay:
             headers.append((STALE_HEADER, b"true"))
         await self._send({"type": "http.response.start", "status": head.status, "headers": headers})
         while True:
+            if not connection.is_response_complete:
+                connection.read_ahead = self._window.resize()
             if connection.has_piece:
                 piece = await connection.read()
             else:
                 piece = await self._pool.wait(connection, connection.read())
             metrics.namespace_bytes.add(("in",), by=len(piece))
+            self._window.sending(len(piece))
             has_more = not connection.is_drained
             async with asyncio.timeout(config().s3.idle_timeout_s):
                 await self._send(
@@ -172,6 +186,15 @@ class _Relay:
                 )
             if not has_more:
                 return
+
+
+def _is_large(headers: Headers) -> bool:
+    """Whether the body's length is unknown, or has six digits or more."""
+    return any(
+        name.lower() == b"transfer-encoding"
+        or (name.lower() == b"content-length" and len(value.strip()) >= 6)
+        for name, value in headers
+    )
 
 
 def _has_body(headers: Headers) -> bool:

@@ -8,7 +8,6 @@ from dataclasses import replace
 
 import pytest
 
-from objects.ingest.intake import Budget, Intake
 from objects.models import Version
 from objects.values import encryption_headers as sse
 from objects.values.client import ClientInfo
@@ -330,19 +329,12 @@ def test_a_tenant_cannot_use_the_key_of_another(api, other, s3, bucket):
     assert theirs not in api.get("kms-keys").text
 
 
-def test_temporary_files_hold_no_plaintext(site, s3, bucket, tmp_path, monkeypatch):
+def test_temporary_files_hold_no_plaintext(tmp_path):
     content = secret(3 * PIECE)
     spooled = bridge.run(announced(Whole(content), expected=None, limit=2**30, directory=tmp_path))
     assert MARK not in spooled._file._file.read()
     spooled._file.rewind()
     assert b"".join(iter(lambda: bridge.run(spooled.read()), b"")) == content
-
-    monkeypatch.setattr(site.store.intake, "_budget", Budget(0))
-    monkeypatch.setattr(Intake, "_temporary", lambda _: (tmp_path / "spill").open("w+b"))
-    s3.put_object(Bucket=bucket, Key="k", Body=content, **S3_MANAGED)
-    spilled = (tmp_path / "spill").read_bytes()
-    assert (len(spilled) > len(content), MARK in spilled) == (True, False)
-    assert read(s3, bucket, "k") == content
 
 
 def test_tiers_move_ciphertext_without_the_key(api, s3, tmp_path, small_parts):

@@ -2,12 +2,12 @@
 
 from __future__ import annotations
 
+import asyncio
 import hashlib
 
 import pytest
 
 from objects.engine import writing as write
-from objects.ingest.intake import Budget
 from objects.values.draft import Draft
 from objstore_core.base.config import override
 from objstore_core.base.errors import (
@@ -20,6 +20,7 @@ from objstore_core.base.errors import (
 )
 from objstore_core.base.hashing import checksums
 from objstore_core.base.io.streams import PIECE, Whole
+from tests.support.memory import budget_of, is_whole, until
 from tests.support.namespace import Claim, MiB, Namespace, Refusing, namespace
 
 
@@ -84,22 +85,26 @@ async def test_a_large_body_gets_segments_of_its_own(module_database: str) -> No
 
 
 async def test_a_body_beyond_the_memory_budget_passes_through_a_file(space: Namespace) -> None:
-    space.store.intake._budget = Budget(0)
-    found = await space.look(wants_version=False)
+    found, body = await space.look(wants_version=False), Pieces(b"x" * 70_000, b"y" * 70_000)
 
-    await write.put(space.store, found, "a", Pieces(b"x" * 70_000, b"y" * 70_000), Draft())
+    with budget_of(MiB) as budget:
+        others = budget.writes.try_take(MiB)
+        putting = asyncio.create_task(write.put(space.store, found, "a", body, Draft()))
+        await until(lambda: budget.writes.queued)
+        others.release()
+        await putting
 
     assert await space.get("a") == b"x" * 70_000 + b"y" * 70_000
 
 
 async def test_the_memory_budget_is_given_back(space: Namespace) -> None:
-    space.store.intake._budget = Budget(100)
     found = await space.look(wants_version=False)
 
-    for _ in range(3):
-        await write.put(space.store, found, "a", Pieces(b"x" * 60, b"y" * 40), Draft())
+    with budget_of(100) as budget:
+        for _ in range(3):
+            await write.put(space.store, found, "a", Pieces(b"x" * 60, b"y" * 40), Draft())
 
-    assert space.store.intake._budget.take(100)
+    assert is_whole(budget)
 
 
 async def test_the_default_checksum_is_crc64nvme(space: Namespace) -> None:

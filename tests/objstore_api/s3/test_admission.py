@@ -33,7 +33,7 @@ class Holding(Handled):
 
 async def test_what_is_beyond_the_limit_is_refused_and_counted() -> None:
     handled = Holding()
-    settings = Config.from_env({"OBJSTORE_S3_INFLIGHT": "1"})
+    settings = Config.from_env({"OBJSTORE_S3_INFLIGHT": "1", "OBJSTORE_S3_QUEUE_TIMEOUT_S": "0"})
     client = Client(Gateway(settings, FakeStore(), None, handled.find))
     accepted, rejected = metrics.rate_accepted.value(), metrics.rate_rejected.value()
 

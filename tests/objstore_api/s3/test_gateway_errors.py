@@ -109,7 +109,12 @@ async def test_a_large_refused_body_is_not_read_away(client: Client) -> None:
 
 
 async def test_beyond_the_cap_clients_are_told_to_slow_down(handled: Handled) -> None:
-    client = make_client(handled, OBJSTORE_S3_INFLIGHT="1", OBJSTORE_S3_RETRY_AFTER_S="7")
+    client = make_client(
+        handled,
+        OBJSTORE_S3_INFLIGHT="1",
+        OBJSTORE_S3_QUEUE_TIMEOUT_S="0",
+        OBJSTORE_S3_RETRY_AFTER_S="7",
+    )
     inner: list[Response] = []
 
     class Nested(Handled):

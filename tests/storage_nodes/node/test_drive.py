@@ -304,3 +304,11 @@ def test_strangers_among_the_shards_are_passed_over(on_disk: DriveOnDisk) -> Non
     (on_disk.path / FOLDER / "notes.txt").write_text("not a shard")
 
     assert on_disk.drive.names(None, 10) == [NAME]
+
+
+def test_a_shard_that_ends_early_gives_back_the_room_set_aside(on_disk):
+    file = on_disk.drive.create(NAME, "shard", 4 << 20, b"short")
+    on_disk.drive.publish(file)
+
+    status = (on_disk.path / NAME.path).stat()
+    assert (status.st_size, status.st_blocks * 512 < 1 << 20) == (5, True)

@@ -1,6 +1,7 @@
 """Streams whose windows are in the page cache."""
 
 import asyncio
+import random
 
 import pytest
 
@@ -32,3 +33,19 @@ async def test_the_loop_runs_between_windows_and_a_cancelled_read_loses_none():
             await asyncio.sleep(0)
             assert abandoned.cancel()
         assert content == LARGE
+
+
+@pytest.mark.parametrize("seed", range(3))
+async def test_the_window_may_change_between_pieces(seed):
+    chance = random.Random(seed)
+    async with reading() as bench:
+        start, content = chance.randrange(100_000), b""
+        stream = bench.segments.stream(await bench.coded(LARGE), start, len(LARGE))
+        previous = stream.window = 64 << 10
+        while piece := await stream.next():
+            content += piece
+            assert len(piece) <= max(previous, stream.window)
+            if stream.window == 64 << 10:
+                assert (stream._ahead, stream._cached) == (None, None)
+            previous, stream.window = stream.window, chance.choice([64, 64, 128, 512, 1024]) << 10
+        assert content == LARGE[start:]

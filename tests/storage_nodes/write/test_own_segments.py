@@ -149,3 +149,17 @@ async def test_a_body_that_is_not_to_be_coded_inline_is_staged(bench: BodyBench)
     stored = (await writer.finish())[0]
 
     assert (bench.row(stored).layout, bench.row(stored).policy) == ("replicated", "ec-4-2")
+
+
+async def test_a_paused_writer_keeps_its_lease_and_goes_on_in_a_new_segment(bench):
+    writer = bench.writer(size=300_000)
+    await writer.feed(BODY[:100_001])
+    await writer.pause()
+    await bench.own.renew()
+    assert (bench.rows.renewals, len(writer._filling), len(writer._spare)) == (1, 0, 0)
+
+    await writer.feed(BODY[100_001:300_000])
+    first, second = await writer.finish()
+
+    assert (first.length, second.length) == (100_001, 199_999)
+    assert bench.payload(second, 0).startswith(BODY[100_001:101_000])

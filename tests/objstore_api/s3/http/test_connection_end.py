@@ -4,15 +4,14 @@ from __future__ import annotations
 
 import asyncio
 import gc
-from typing import Any, cast
+from typing import Any
 
 import pytest
 
 from objstore_api.s3.http import connection
-from objstore_api.s3.http.connections import Connections
 from objstore_api.s3.http.exchange import Message
 from objstore_core.base.io import descriptors
-from tests.support.peer import CHUNKED, GET, PUT, Peer, Wire, body_of, echo, reply, turns
+from tests.support.peer import CHUNKED, GET, PUT, Peer, body_of, echo, reply, turns
 
 
 async def test_a_request_refused_before_its_body_ends_the_connection() -> None:
@@ -327,14 +326,17 @@ async def test_what_follows_the_last_request_is_heard_out(size: int) -> None:
     assert peer.wire.ended == "told"
 
 
-async def test_one_connection_too_many_is_closed_and_no_other(
-    monkeypatch: pytest.MonkeyPatch,
-) -> None:
+async def test_requests_are_left_descriptors_of_their_own(monkeypatch):
     monkeypatch.setattr(descriptors, "allowed", lambda: 4)
-    connections = Connections(echo, keep_alive_s=60, head_s=30, stall_s=60)
-    wires = [Wire() for _ in range(3)]
+    peer = Peer(echo)
+    assert not peer.connections.is_full
 
-    for wire in wires:
-        connections().connection_made(cast(asyncio.Transport, wire))
+    await peer.say(PUT % 1)
 
-    assert [wire.ended for wire in wires] == ["", "", "aborted"]
+    assert peer.connections.is_full
+    assert not peer.connections.evict()
+    await peer.say(b"x")
+    peer.wire.waiting = 1
+    assert not peer.connections.evict(), "its response is still being sent"
+    peer.wire.waiting = 0
+    assert peer.connections.evict()
