@@ -38,6 +38,8 @@ from storage_nodes.formats.channel import (
 )
 from storage_nodes.formats.shard_name import FileName, parse_name
 from storage_nodes.node import capability
+from storage_nodes.node.drafts import OpenFile
+from storage_nodes.node.drive import Drive
 from storage_nodes.node.open_files import OpenFiles, place_of
 from storage_nodes.node.slot import Slot
 from storage_nodes.node.tls_socket import CHUNK_BYTES, Session, TlsSocket
@@ -126,15 +128,40 @@ class ChannelServer:
             text = orjson.dumps(found.told() if found else None)
             self._send(RESPONSE.pack(len(text)) + text)
             return
-        body = page_aligned(length)
-        if self._input.readinto(body) != length:
-            raise EOFError
-        name, handle = self._authorize("write", ticket)
-        drive, file = self._slot.present(), self._files.find((self._drive_id, handle), name)
-        drive.write(file, offset, [body], sync=operation == WRITE_SYNC)
+        piece_bytes = self._slot.buffers.reserve(length)
+        try:
+            drive, file = self._write(
+                ticket, offset, length, piece_bytes, sync=operation == WRITE_SYNC
+            )
+        finally:
+            self._slot.buffers.release(piece_bytes)
         self._send(RESPONSE.pack(0))
         if operation == WRITE and not file.published:
             drive.disk.start_writing_back(file.fd.fd)
+
+    def _write(
+        self, ticket: bytes, offset: int, length: int, piece_bytes: int, *, sync: bool
+    ) -> tuple[Drive, OpenFile]:
+        buffer, left = page_aligned(piece_bytes), length
+        try:
+            name, handle = self._authorize("write", ticket)
+            while True:
+                piece = self._fill(buffer[:left])
+                left -= len(piece)
+                drive, file = self._slot.present(), self._files.find((self._drive_id, handle), name)
+                drive.write(file, offset, [piece], sync=sync and not left)
+                if not left:
+                    return drive, file
+                offset += len(piece)
+        except StoreError:
+            while left:  # the next request follows this body
+                left -= len(self._fill(buffer[:left]))
+            raise
+
+    def _fill(self, buffer: memoryview) -> memoryview:
+        if self._input.readinto(buffer) != len(buffer):
+            raise EOFError
+        return buffer
 
     def _read(self, name: FileName, offset: int, length: int, *, trashed: bool) -> None:
         drive = self._slot.present()

@@ -19,6 +19,7 @@ from aiohttp import web
 
 from objstore_core.base.config import Config
 from objstore_core.base.errors import ConfigurationError
+from objstore_core.base.io import malloc
 from objstore_core.base.key_files import RELOAD_S, KeyFile, Kind
 from storage_nodes.node import added_drives, invitations
 from storage_nodes.node.disk import Disk
@@ -125,6 +126,7 @@ async def _until(stop: asyncio.Event, http: HttpDoor) -> None:
             await asyncio.wait_for(stop.wait(), _FORGET_EVERY_S)
         except TimeoutError:
             http.forget_idle_files()
+            malloc.release_freed_buffers()
 
 
 async def _listen(runner: web.AppRunner, host: str, port: int, context: SSLContext | None) -> str:

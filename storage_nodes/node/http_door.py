@@ -8,6 +8,7 @@ import asyncio
 import logging
 import threading
 from collections.abc import Awaitable, Callable
+from concurrent.futures import Executor
 from contextlib import suppress
 from functools import partial
 from pathlib import Path
@@ -32,6 +33,7 @@ from storage_nodes.formats.channel import FILES_PROTOCOL, IDLE_S, KEPT_OPEN_S, P
 from storage_nodes.formats.shard_name import FileName, ShardName, parse_name
 from storage_nodes.maintenance.verify.shard import Expected
 from storage_nodes.node import capability, scrub
+from storage_nodes.node.buffers import PIECE_BYTES
 from storage_nodes.node.channel import ChannelServer, FileChannelServer, take_over
 from storage_nodes.node.drafts import OpenFile
 from storage_nodes.node.drive import Drive
@@ -165,7 +167,7 @@ class HttpDoor:
 
     async def _space(self, request: web.Request) -> web.Response:
         slot = self._allowed(request, "space", None)
-        found = await _in_drive(slot, lambda drive: drive.space())
+        found = await _in_drive(slot, lambda drive: drive.space(), slot.probe_pool)
         return _json(
             {
                 "size": found.size_bytes,
@@ -186,7 +188,7 @@ class HttpDoor:
             slot.present().history.hold()
             return _json(True)
         mark = partial(Drive.mark, seen=asked.seen, new=new, may_remove=asked.may_remove)
-        return _json(await _in_drive(slot, mark))
+        return _json(await _in_drive(slot, mark, slot.mark_pool))
 
     async def _empty_trash(self, request: web.Request) -> web.Response:
         slot = self._allowed(request, "empty_trash", None)
@@ -219,15 +221,18 @@ class HttpDoor:
 
     # -- one shard ----------------------------------------------------------------------------
 
-    async def _read(self, request: web.Request) -> web.Response:
+    async def _read(self, request: web.Request) -> web.StreamResponse:
         name = _shard(request)
         slot = self._allowed(request, "read", name)
         offset, length = int(request.query["offset"]), int(request.query["length"])
         if offset < 0 or not 0 <= length <= MAX_BYTES:
             raise InvalidArgument("offset or length")
-        also = request.query.get("trashed") == "1"
-        found = await _in_drive(slot, lambda drive: drive.read(name, offset, length, trashed=also))
-        return web.Response(body=found, content_type="application/octet-stream")
+        piece_bytes = slot.buffers.reserve(length)
+        try:
+            pieces = range(offset, offset + length, piece_bytes or 1)
+            return await _send_range(request, slot, name, pieces)
+        finally:
+            slot.buffers.release(piece_bytes)
 
     async def _stat(self, request: web.Request) -> web.Response:
         name = _shard(request)
@@ -287,10 +292,17 @@ class HttpDoor:
         offset, sync = int(request.query["offset"]), request.query.get("sync") == "1"
         if request.content_length is None or offset < 0:
             raise InvalidArgument("Content-Length and offset are required.")
-        body = await request.read()
-        if len(body) != request.content_length:
-            raise InvalidArgument("The body is shorter than declared.")
-        await _in_drive(slot, lambda drive: drive.write(file, offset, [body], sync=sync))
+        if request.content_length > MAX_BYTES:
+            raise web.HTTPRequestEntityTooLarge(MAX_BYTES, request.content_length)
+        end = offset + request.content_length
+        piece_bytes = slot.buffers.reserve(request.content_length)
+        try:
+            for start in range(offset, end, piece_bytes or 1) or [offset]:
+                stop = min(start + piece_bytes, end)
+                write = partial(Drive.write, file=file, offset=start, sync=sync and stop == end)
+                await _in_drive(slot, partial(write, buffers=await _receive(request, stop - start)))
+        finally:
+            slot.buffers.release(piece_bytes)
         return _json(None)
 
     async def _sync(self, request: web.Request) -> web.Response:
@@ -347,10 +359,53 @@ class HttpDoor:
         )
 
 
-async def _in_drive(slot: Slot, work: Callable[[Drive], Result]) -> Result:
+async def _send_range(
+    request: web.Request, slot: Slot, name: FileName, pieces: range
+) -> web.StreamResponse:
+    """Send the range one step at a time, each once the socket has taken the last."""
+    response = web.StreamResponse(headers={"Content-Type": "application/octet-stream"})
+    read = partial(Drive.read, name=name, trashed=request.query.get("trashed") == "1")
+    try:
+        for offset in pieces or [pieces.start]:
+            length = min(pieces.step, pieces.stop - offset)
+            piece = await _in_drive(slot, partial(read, offset=offset, length=length))
+            is_last = len(piece) < length or offset + length == pieces.stop
+            if not response.prepared:
+                response.content_length = len(piece) if is_last else None
+                await response.prepare(request)
+            async with asyncio.timeout(IDLE_S):
+                await response.write(piece)
+            del piece
+            if is_last:
+                break
+    except Exception:
+        if not response.prepared:
+            raise
+        # A response that ended normally would mean that the file ends here.
+        if request.transport is not None:
+            request.transport.abort()
+    return response
+
+
+async def _receive(request: web.Request, length: int) -> list[bytes]:
+    """The next bytes of the body. Asking aiohttp for more at once would enlarge its own buffer."""
+    parts = []
+    with suppress(ConnectionError, TimeoutError):
+        async with asyncio.timeout(IDLE_S):
+            while length and (part := await request.content.read(min(length, PIECE_BYTES))):
+                parts.append(part)
+                length -= len(part)
+    if length:
+        raise InvalidArgument("The body is shorter than declared.")
+    return parts
+
+
+async def _in_drive(
+    slot: Slot, work: Callable[[Drive], Result], pool: Executor | None = None
+) -> Result:
     """Do blocking `work` in the drive's threads."""
     drive = slot.present()
-    return await asyncio.get_running_loop().run_in_executor(slot.pool, work, drive)
+    return await asyncio.get_running_loop().run_in_executor(pool or slot.pool, work, drive)
 
 
 @web.middleware

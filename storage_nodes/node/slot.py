@@ -15,8 +15,11 @@ from uuid import UUID
 import msgspec
 
 from objstore_core.base.clock import monotonic
+from objstore_core.base.config import config
 from objstore_core.base.errors import DriveGone, InvalidArgument, StoreError
+from objstore_core.base.memory_plan import transfer_bytes
 from storage_nodes.node import added_drives, probe
+from storage_nodes.node.buffers import BodyBuffers
 from storage_nodes.node.disk import CWD, Disk, OwnedFd
 from storage_nodes.node.drive import Drive, DriveLimits
 from storage_nodes.node.fence import Fence
@@ -48,6 +51,7 @@ class Slots:
         self.limits = limits
         self.state = state
         self.disk = disk
+        self.buffers = BodyBuffers(transfer_bytes(config()))
         self.slots = [Slot(path, self) for path in paths]
         self._attaching = threading.Lock()
 
@@ -108,6 +112,10 @@ class Slot:
         self.reason = "The drive has not responded yet."
         self.page = Page()
         self.pool = ThreadPoolExecutor(_THREADS, thread_name_prefix=f"drive {path.name}")
+        # Readiness probes and history marks wait neither behind bodies nor behind each other.
+        self.probe_pool = ThreadPoolExecutor(1, thread_name_prefix=f"probe {path.name}")
+        self.mark_pool = ThreadPoolExecutor(1, thread_name_prefix=f"mark {path.name}")
+        self.buffers = house.buffers
         self._house = house
         self._place: Place | None = None
         self._lock: OwnedFd | None = None
@@ -180,7 +188,8 @@ class Slot:
         finally:
             if has_turn:
                 self._looking.release()
-        self.pool.shutdown(wait=False, cancel_futures=True)
+        for pool in (self.pool, self.probe_pool, self.mark_pool):
+            pool.shutdown(wait=False, cancel_futures=True)
         self.page.close()
 
     def _watch(self) -> None:

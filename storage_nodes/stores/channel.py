@@ -15,6 +15,7 @@ from storage_nodes.formats.channel import RESPONSE
 from storage_nodes.node.tls_socket import TlsSocket
 from storage_nodes.stores.base import Buffer
 from storage_nodes.stores.breaker import Breaker
+from storage_nodes.stores.flushes import Flushes
 from storage_nodes.stores.link import error_of
 
 _BUFFERS_PER_CALL = 256
@@ -40,6 +41,8 @@ class Channel:
         self._loop = asyncio.get_running_loop()
         self._output: deque[memoryview] = deque()
         self._is_blocked = False
+        self.flushes = Flushes()
+        self._answered_at = 0.0
         self._header = bytearray(RESPONSE.size)
         # Where the next bytes go. `_length` is None while that is the header.
         self._input = deque([memoryview(self._header)])
@@ -82,11 +85,13 @@ class Channel:
         self.close(NodeUnreachable, "The node did not answer in time.")
 
     def _check_time(self) -> None:
-        waited = self._loop.time() - self.pending[0][2] if self.pending else 0.0
-        if waited >= self._timeout_s:
+        now = self._loop.time()
+        # The node answers in order, so the time spent behind answered requests does not count.
+        since = max(self.pending[0][2], self._answered_at) if self.pending else now
+        if (deadline := self.flushes.deadline(since, self._timeout_s)) <= now:
             self._time_out()
         else:
-            self._timer = self._loop.call_later(self._timeout_s - waited, self._check_time)
+            self._timer = self._loop.call_at(deadline, self._check_time)
 
     def _send(self) -> None:
         try:
@@ -161,6 +166,7 @@ class Channel:
         elif not future.done():
             future.set_result(length)
         self.pending.popleft()
+        self._answered_at = self._loop.time()
         self._length = None
         self._input.append(memoryview(self._header))
         if not self.pending:

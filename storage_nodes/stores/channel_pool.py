@@ -16,6 +16,7 @@ from storage_nodes.node import capability, tls
 from storage_nodes.node.tls_socket import TlsSocket
 from storage_nodes.stores.breaker import Breaker
 from storage_nodes.stores.channel import Channel
+from storage_nodes.stores.flushes import Flushes
 
 _MAX_CHANNELS = 4
 # After a refusal, as by a node of an earlier release.
@@ -69,6 +70,7 @@ class ChannelPool:
         self._channels: list[Channel] = []
         self._opening: asyncio.Task[None] | None = None
         self._not_before = 0.0
+        self.flushes = Flushes()
 
     def ticket(self, name: FileName, handle: str = "-", operation: str = "") -> Ticket:
         return Ticket(self._secret, operation or self._operation, self._drive, name, handle)
@@ -123,6 +125,7 @@ class ChannelPool:
                         probe_when_idle(connection)
                         await loop.sock_connect(connection, address)
                         channel = await self._upgrade(connection)
+                        channel.flushes = self.flushes
                         self._channels.append(channel)
                         cleanup.pop_all()
                         return

@@ -7,6 +7,7 @@ connection broke is sent once more, because every operation may be repeated; a t
 import asyncio
 import secrets
 import socket
+from collections import defaultdict
 from collections.abc import AsyncIterator, Sequence
 from contextlib import suppress
 from typing import TYPE_CHECKING, Any
@@ -35,6 +36,7 @@ from storage_nodes.node import capability, tls
 from storage_nodes.stores.base import Buffer, Purpose, ShardStat, Space
 from storage_nodes.stores.breaker import Breaker
 from storage_nodes.stores.channel_pool import ChannelPool
+from storage_nodes.stores.flushes import Flushes
 from storage_nodes.stores.link import error_of
 
 # aiohttp takes a fifth of a second to load, and most commands never call a node.
@@ -75,8 +77,10 @@ class HttpNode:
             url.hostname or "", url.port or (80 if url.scheme == "http" else 443)
         )
         self._pools: dict[tuple[str, UUID], ChannelPool] = {}
+        # By the subject of a request, which is a drive unless it is the node.
+        self._flushes: defaultdict[str, Flushes] = defaultdict(Flushes)
         self._session = aiohttp.ClientSession(
-            timeout=aiohttp.ClientTimeout(total=timeout_s),
+            timeout=aiohttp.ClientTimeout(total=None),
             connector=aiohttp.TCPConnector(
                 limit=_CONNECTIONS_PER_NODE,
                 keepalive_timeout=_KEPT_OPEN_S,
@@ -107,6 +111,7 @@ class HttpNode:
         for attempt in range(1, _ATTEMPTS + 1):
             try:
                 async with (
+                    self._flushes[subject].timeout(self._timeout_s),
                     self.breaker.guard(),
                     self._session.request(
                         method,
@@ -157,6 +162,7 @@ class HttpNode:
                 self._timeout_s,
                 uses_tls=self._uses_tls,
             )
+            pool.flushes = self._flushes[str(drive)]
             self._pools[operation, drive] = pool
             if self._session.closed or not self._is_direct:
                 pool.close()
@@ -332,6 +338,8 @@ class HttpShardFile:
                 ticket = self._ticket.current()
                 head = REQUEST.pack(WRITE_SYNC if sync else WRITE, len(ticket), offset, length)
                 await channel.request([head + ticket, *buffers])
+                if sync:
+                    self._store.write_channels.flushes.record()
                 return
         except ConnectionError:
             pass  # repeated below
@@ -399,6 +407,8 @@ class HttpShardFile:
         except BaseException:
             self._is_open = False
             raise
+        if operation != "write" or (query and query["sync"] == "1"):
+            self._store.write_channels.flushes.record()
 
     async def _drop(self) -> None:
         was_open, self._is_open = self._is_open, False

@@ -21,6 +21,7 @@ from objstore_core.base.errors import BadFormat, CapabilityRefused, NodeUnreacha
 from storage_nodes.formats.shard_name import FileName
 from storage_nodes.node import capability, keyfile, packets
 from storage_nodes.node.page import PageView
+from storage_nodes.stores.flushes import Flushes
 
 log = logging.getLogger(__name__)
 
@@ -44,6 +45,9 @@ class Link:
         # Requests whose answers were given up and have not come: the node is still at the first.
         self._overdue: set[int] = set()
         self._last = 0
+        self.flushes = Flushes()
+        self._answered_at = 0.0
+        self._timers: dict[int, asyncio.TimerHandle] = {}
         self._sending = asyncio.Lock()
         sock.setblocking(False)
         self._loop.add_reader(sock.fileno(), self._receive)
@@ -96,7 +100,9 @@ class Link:
         packet = packets.encode([number, operation, text, arguments], payload)
         answer: asyncio.Future[Answer] = self._loop.create_future()
         self._pending[number] = answer
-        timer = self._loop.call_later(timeout_s, self._expire, number, operation)
+        self._timers[number] = self._loop.call_later(
+            timeout_s, self._expire, number, operation, self._loop.time(), timeout_s
+        )
         try:
             await self._send(packet, number)
             return await answer
@@ -104,7 +110,7 @@ class Link:
             _close_unseen(answer)
             raise
         finally:
-            timer.cancel()
+            self._timers.pop(number).cancel()
             self._pending.pop(number, None)
 
     def tell(self, operation: str, name: FileName | None, arguments: Mapping[str, object]) -> None:
@@ -168,9 +174,16 @@ class Link:
         finally:
             self._loop.remove_writer(fd)
 
-    def _expire(self, number: int, operation: str) -> None:
+    def _expire(self, number: int, operation: str, since: float, timeout_s: float) -> None:
+        self._receive()  # this process may be the one that is late
         answer = self._pending[number]
-        if not answer.done():
+        # The node answers in order, so the time spent behind answered requests does not count.
+        deadline = self.flushes.deadline(max(since, self._answered_at), timeout_s)
+        if deadline > self._loop.time():
+            self._timers[number] = self._loop.call_at(
+                deadline, self._expire, number, operation, since, timeout_s
+            )
+        elif not answer.done():
             self._overdue.add(number)
             answer.set_exception(NodeUnreachable(f"The node did not answer {operation} in time."))
 
@@ -192,6 +205,7 @@ class Link:
     def _settle(self, packet: bytes, fds: list[int]) -> None:
         message, _ = packets.decode(packet)
         number, result, *trouble = message
+        self._answered_at = self._loop.time()
         answer = self._pending.get(number)
         if answer is None or answer.done():
             # Its asker gave up; a descriptor nobody wants is closed.

@@ -9,6 +9,7 @@ from pathlib import Path
 from uuid import UUID
 
 from objstore_core.base.errors import NodeUnreachable
+from storage_nodes.stores.flushes import Flushes
 from storage_nodes.stores.link import Link
 
 # Connections for requests that wait for the disk; quick ones have one of their own.
@@ -33,6 +34,7 @@ class Links:
         self._queues = queues
         self._quick: Link | None = None
         self._slow: list[Link] = []
+        self._flushes = Flushes()
         self._connecting = asyncio.Lock()
 
     @property
@@ -67,6 +69,7 @@ class Links:
             best = min(useful, key=lambda link: link.load, default=None)
             if (best is None or best.load) and len(self._slow) < _SLOW_LINKS:
                 best = await self._connect()
+                best.flushes = self._flushes
                 self._slow.append(best)
             if best is None:
                 raise self.unanswered()

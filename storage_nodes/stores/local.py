@@ -149,7 +149,8 @@ class LocalShardStore:
         await self._ask("report_error", name, {"errno": errno})
 
     async def space(self) -> Space:
-        found, _ = await self._ask("space", None, {})
+        link = await self._links.quick()  # a readiness probe must not wait behind flushes
+        found, _ = await link.ask("space", None, {}, timeout_s=self.timeout_s)
         return Space(
             size_bytes=found["size"],
             free_bytes=found["free"],

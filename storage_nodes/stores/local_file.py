@@ -95,6 +95,7 @@ class LocalShardFile:
         await self.sync()
         arguments = {"file": self._handle, "replace": replace}
         await self._link.ask("publish", self.name, arguments, timeout_s=self._store.timeout_s)
+        self._link.flushes.record()
         self._fd = None
 
     async def close(self) -> None:
@@ -131,6 +132,7 @@ class LocalShardFile:
             hands = self._store.syncing if sync else self._store.writing
             await hands.run(self._put, fd, offset, buffers, sync, in_one)
             if sync:
+                self._link.flushes.record()
                 self._check_counts(fd)
         except NodeUnreachable:
             self._leave()
