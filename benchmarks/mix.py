@@ -43,6 +43,11 @@ class Result:
         count = max(1, int(min(seconds, self.seconds) // _WINDOW_S))
         return sum(self.windows[one] for one in range(count)) / (count * _WINDOW_S)
 
+    def rate_after(self, seconds: float) -> float | None:
+        """In the rest of the run; None if too little is left."""
+        rest = range(int(seconds // _WINDOW_S) + 1, int(self.seconds // _WINDOW_S))
+        return sum(self.windows[one] for one in rest) / (len(rest) * _WINDOW_S) if rest else None
+
     def percentile_ms(self, percent: float) -> float:
         ordered = sorted(self.latencies_s) or [float("nan")]
         return 1000 * ordered[int(len(ordered) * percent / 100)]

@@ -18,6 +18,7 @@ from dataclasses import dataclass, replace
 from typing import Any
 from uuid import UUID
 
+from objstore_core.base import clock
 from objstore_core.base.config import config
 from objstore_core.base.errors import NotEnoughShards, StoreError
 from objstore_core.base.failpoints import declare
@@ -33,6 +34,7 @@ from storage_nodes.maintenance.copies import Copies
 from storage_nodes.maintenance.layouts import SegmentRow
 from workers.helpers.adoption import adopt_any, is_whole, layout_of, spread
 from workers.helpers.storage import Storage, run, storage
+from workers.runtime import repair_pacing
 from workers.runtime.context import Context
 from workers.runtime.registry import handles
 
@@ -78,6 +80,7 @@ def repair(subject: str, cursor: Any, context: Context) -> Iterator[Step]:
 
 
 def _mend(row: SegmentRow, here: Storage, context: Context) -> Iterator[Step]:
+    began = clock.monotonic()
     shards, doubtful = layout_of(row, here), _doubtful(row)
     health = run(examine(shards, here, doubtful))
     if health.trashed:
@@ -125,6 +128,11 @@ def _mend(row: SegmentRow, here: Storage, context: Context) -> Iterator[Step]:
     else:
         # A rebalance passes over degraded segments, and repair takes whichever drives there are.
         layouts.queue_spread(row)
+    if total:
+        spare = len(health.good) - (shards.policy.needed if isinstance(shards, CodedLayout) else 1)
+        yield from repair_pacing.rest(
+            clock.monotonic() - began, spare, Step(done=total, total=total)
+        )
 
 
 def _doubtful(row: SegmentRow) -> dict[int, str]:
