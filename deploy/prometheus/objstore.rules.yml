@@ -52,6 +52,12 @@ groups:
         labels: {severity: warning}
         annotations: {summary: "Requests are being rejected by the in-flight limit or the adaptive limit."}
 
+      - alert: ObjstoreRequestsQueued
+        expr: min_over_time(objstore_queued_requests[5m]) > 0
+        for: 10m
+        labels: {severity: warning}
+        annotations: {summary: "Requests on {{ $labels.instance }} keep waiting for the pool {{ $labels.pool }}."}
+
       - alert: ObjstoreRateLimited
         expr: sum by (scope) (rate(objstore_rate_limit_refusals_total{scope!="adaptive"}[5m])) > 1
         for: 15m

@@ -109,6 +109,7 @@ def measure() -> None:
     metrics.jobs_waiting.values = {
         (family, state): counts.get((family, state), 0) for family in FAMILIES for state in STATES
     }
+    metrics.memory_budget.set(config().memory.limit)
     access_report.measure()
     # Waiting records have a job, so a store that audits nothing is spared the query.
     if metrics.audit_lag.values or any(counts.get((AUDIT.name, state)) for state in STATES):

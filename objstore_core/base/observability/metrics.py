@@ -240,6 +240,7 @@ members = Metric("objstore_members", STATE, "Members of a highly available clust
 database_primary = Metric("objstore_database_primary", STATE, "1 for the member that runs the primary database, and 0 for the others.", "member")
 standby_lag = Metric("objstore_standby_lag_seconds", STATE, "How long a standby takes to replay a commit.", "member")
 standby_lag_bytes = Metric("objstore_standby_lag_bytes", STATE, "WAL that a standby has yet to replay.", "member")
+memory_budget = Metric("objstore_memory_budget_bytes", STATE, "The memory budget of the host or container that runs the dispatcher.")
 database_disk_free = Metric("objstore_database_disk_free_bytes", STATE, "Free space for an embedded PostgreSQL, by host and path.", "disk")
 database_disk_low = Metric("objstore_database_disk_low", STATE, "1 if the WAL that PostgreSQL may keep could use up the free space above its reserve.", "disk")
 database_full = Metric("objstore_database_full", STATE, "1 while writes are refused because the database's disk is nearly full.")
@@ -296,7 +297,12 @@ def has_readers(directory: Path) -> bool:
 
 
 def exposition(directory: Path) -> str:
-    """The sum over all processes and `OBJSTORE_METRICS_PEERS`, in Prometheus' text format."""
+    """The `totals` in Prometheus' text format."""
+    return generate_latest(_Collector(totals(directory))).decode()
+
+
+def totals(directory: Path) -> Numbers:
+    """The sum over all processes and `OBJSTORE_METRICS_PEERS`."""
     sums = _sums(directory)
     if names := config().metrics.peers:
         own = _identity(directory)
@@ -304,7 +310,7 @@ def exposition(directory: Path) -> str:
             if home != own:
                 lasting = {n: rows[n] for n in rows if _kind(n) in (COUNTER, HISTOGRAM)}
                 _merge(sums, rows if has_answered else lasting)
-    return generate_latest(_Collector(sums)).decode()
+    return sums
 
 
 def export(directory: Path) -> str:

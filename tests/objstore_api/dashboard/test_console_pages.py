@@ -12,6 +12,7 @@ from buckets.models import Bucket
 from objects.models import Version
 from objstore_api.dashboard.pages import logs
 from objstore_core.base.names import random_hex
+from objstore_core.base.observability import metrics
 from objstore_core.jobs.models import Job
 from objstore_core.tenants import audit
 from objstore_core.tenants.iam.built_in import BUILT_IN
@@ -56,6 +57,20 @@ def test_a_tenant_sees_nothing_of_another(site, api, other, root, bucket):
     overview = mine.get("/ui/").context
     assert (overview["buckets"], overview["charts"][0]["summary"]) == (1, "1 in total")
     assert "health" not in overview
+
+
+def test_only_operators_see_what_requests_wait_for(api, root, monkeypatch):
+    totals = {
+        "objstore_buffer_limit_bytes": {("writes",): 2048},
+        "objstore_buffer_used_bytes": {("writes",): 1024},
+        "objstore_queued_requests": {("writes",): 7, ("reads",): 1},
+        "objstore_queue_wait_seconds": {("writes",): [1, 3, 0.5]},
+    }
+    monkeypatch.setattr(metrics, "totals", lambda directory: totals)
+    text = root.get("/ui/cluster/memory/").text
+    for shown in ("1\xa0KiB of 2\xa0KiB", "waits for memory to write to the drives", "125 ms"):
+        assert shown in text
+    assert session(api.user).get("/ui/cluster/memory/").status_code == 403
 
 
 def test_limits_are_edited_in_the_dashboard_and_the_admin(api, root, bucket):
