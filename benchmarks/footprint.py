@@ -23,7 +23,6 @@ from benchmarks.peers import PEERS
 from benchmarks.s3 import MIB, table_row
 from tests.support.accounts import patient_client
 from tests.support.local_store import LocalStore
-from tests.support.repository import REPOSITORY
 
 KEY_BYTES = 43
 SAMPLES, SAMPLE_EVERY_S = 5, 2
@@ -146,12 +145,12 @@ def main() -> None:
     parser.add_argument("--idle-s", type=float, default=200, help="until workers have exited")
     parser.add_argument("--watch-s", type=float, default=60, help="how long to measure")
     parser.add_argument("--minio", action="store_true", help="also measure an idle MinIO")
-    parser.add_argument("--small", action="store_true", help="deploy/small.yaml on one drive")
+    parser.add_argument("--small", action="store_true", help="one drive and a budget of 512 MiB")
     parser.add_argument("--load", action="store_true", help="also the peak during transfers")
     options = parser.parse_args()
     if min(options.objects, options.idle_s) < 0:
         parser.error("--objects and --idle-s must not be negative")
-    settings = {"OBJSTORE_CONFIG": str(REPOSITORY / "deploy/small.yaml")} if options.small else {}
+    settings = {"OBJSTORE_MEMORY_LIMIT": "512MiB"} if options.small else {}
     with own_store(settings, has_one_drive=options.small) as store:
         with PEERS["minio"].serving() if options.minio else nullcontext() as minio:
             peer = minio.directory if minio else None

@@ -1,4 +1,4 @@
-# For a host with one disk and 1 GiB of memory; see docs/how-to/small-host.md.
+# Fixed settings for one disk and 1 GiB. A store sizes itself without them; see docs/how-to/small-host.md.
 database:
   shared_buffers: 32MiB
   listing_connections: 1

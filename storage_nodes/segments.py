@@ -20,6 +20,7 @@ from weakref import WeakSet
 from objstore_core.base.config import NEVER, Config
 from objstore_core.base.db.pools import Lanes
 from objstore_core.base.errors import InvalidArgument, SegmentClosed
+from objstore_core.base.host_limits import cores
 from objstore_core.base.io.malloc import keep_freed_buffers
 from objstore_core.base.names import new_id
 from storage_nodes.cluster.fleet import Avoided, Fleet
@@ -45,7 +46,7 @@ log = logging.getLogger(__name__)
 _TICK_S = 1.0
 _EXPIRE_TICKS = 30
 # Coding and gathering release the GIL; more threads than cores only wait.
-_THREADS = min(4, os.cpu_count() or 1)
+_THREADS = min(4, cores())
 
 
 class Segments:

@@ -6,13 +6,13 @@ caller goes through `window`, which hedges, decodes and reports damage.
 
 from __future__ import annotations
 
-import os
 import struct
 from collections.abc import Sequence
 from typing import NamedTuple
 
 from objstore_core.base import native
 from objstore_core.base.errors import StoreError
+from objstore_core.base.host_limits import cores
 from objstore_core.base.io.malloc import unfilled
 from objstore_core.base.io.threads import Hands
 from storage_nodes.erasure.striping import BLOCK
@@ -42,7 +42,7 @@ class _Blocks(NamedTuple):
 
 def threads() -> Hands | None:
     """Threads for `read`, where it can run beside the event loop."""
-    if native.extension is None or len(os.sched_getaffinity(0)) < _READ_AHEAD_FROM_CORES:
+    if native.extension is None or cores() < _READ_AHEAD_FROM_CORES:
         return None
     return Hands(2, "read ahead", is_for_asker=True)
 

@@ -4,7 +4,6 @@ import pytest
 
 from tests.manual.examples import examples
 from tests.manual.terminal import open_terminal
-from tests.support.repository import REPOSITORY
 
 pytestmark = [pytest.mark.cluster, pytest.mark.extended]
 
@@ -34,10 +33,9 @@ def test_a_drive_is_added_and_retired():
         terminal.run(*examples("how-to/drives.md"))
 
 
-def test_a_store_starts_with_the_small_profile():
+def test_a_store_starts_with_a_small_memory_budget():
     start, check = examples("how-to/small-host.md")
     with open_terminal(home="srv/objstore") as terminal:
-        (terminal.directory / "small.yaml").symlink_to(REPOSITORY / "deploy" / "small.yaml")
         terminal.store.skip_migrations()
         terminal.start(start)
         terminal.run(check)

@@ -11,6 +11,8 @@ import ctypes
 from contextlib import suppress
 from mmap import PAGESIZE
 
+from objstore_core.base.config import config
+
 _TRIM_THRESHOLD, _MMAP_THRESHOLD, _ARENA_MAX = -1, -3, -8
 
 # What stays with the process at most, beyond what it uses; buffers up to this size are reused.
@@ -28,7 +30,7 @@ def keep_freed_buffers() -> None:
         return
     mallopt(_ARENA_MAX, _ARENAS)
     mallopt(_MMAP_THRESHOLD, _LARGEST_BUFFER)
-    mallopt(_TRIM_THRESHOLD, KEPT_BYTES)
+    mallopt(_TRIM_THRESHOLD, min(KEPT_BYTES, config().memory.limit // 64))
 
 
 def release_freed_buffers() -> None:

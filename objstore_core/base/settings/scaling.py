@@ -19,15 +19,15 @@ def scaled_defaults(budget_bytes: int, cores: int, workers: int | None = None) -
         "database.shared_buffers": shared_buffers(budget_bytes),
         "database.listing_connections": 1 if is_small else 2,
         "console.threads": 2 if is_small else 4,
-        "coding.segment_size": (16 if is_small else 64) * _MIB,
+        "coding.segment_size": (16 if is_tiny else 32 if is_small else 64) * _MIB,
         "caches.bodies": _clamp((mib - 768) // 16 // workers, 4, 128) * _MIB,
         "caches.identities": 1000 if is_small else 10_000,
         "jobs.workers": 1 if is_small else 2,
         "jobs.external_threads": _clamp(mib // 224, 2, 16),
         "jobs.anti_entropy_batch": 10_000 if is_small else 50_000,
-        "select.processes": _clamp(mib // 1024 // workers, 1, 3),
-        "select.memory_bytes": (128 if is_tiny else 256 if mib < 3072 else 512) * _MIB,
-        "sftp.memory_bytes": _clamp(mib // 8, 64, 1024) * _MIB,
+        "select.processes": _clamp(mib // 1024, 1, 3),
+        "select.memory_bytes": (256 if mib < 3072 else 512) * _MIB,
+        "sftp.memory_bytes": _clamp(mib // 8, 96, 1024) * _MIB,
     }
 
 

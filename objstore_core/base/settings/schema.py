@@ -166,6 +166,8 @@ def parse_config(given: Mapping[str, RawValue], problems: list[str]) -> Config:
 def _scale_defaults(sections: dict[str, Any], given: Mapping[str, RawValue]) -> None:
     chosen = {name for name, value in given.items() if value.text.strip().lower() != "auto"}
     workers = sections["s3"].workers if "OBJSTORE_S3_WORKERS" in chosen else None
+    if chosen & {"OBJSTORE_CODING_INLINE_FROM", "OBJSTORE_CODING_CELL_SIZE"}:
+        chosen.add("OBJSTORE_CODING_SEGMENT_SIZE")  # they may not fit a smaller segment
     for key, value in scaled_defaults(sections["memory"].limit, cores(), workers).items():
         section, name = key.split(".")
         if f"OBJSTORE_{section}_{name}".upper() not in chosen:

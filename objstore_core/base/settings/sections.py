@@ -237,7 +237,7 @@ class Nodes:
     poll_s: float = setting("1", "Interval between node health checks.", kind=text.positive_number)
     reserve_fraction: float = setting("0.05", "Fraction of each drive to keep free.", kind=text.fraction)
     reserve_bytes: int | None = setting("", "Bytes to keep free on each drive; the larger reserve applies. If empty, it is a fifth of what the disk has beyond 1.5 GiB, between 128 MiB and 2 GiB, and at most a fifth of the disk.", kind=text.optional_size)
-    request_timeout_s: float = setting("10", "Timeout of a request to a node.", kind=text.positive_number)
+    request_timeout_s: float = setting("10", "Timeout of a request to a node. It is extended up to sixfold while the drive completes other writes.", kind=text.positive_number)
 
     def reserve(self, size_bytes: int) -> int:
         """Bytes kept free of a file system of that size."""

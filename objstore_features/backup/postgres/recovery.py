@@ -23,6 +23,7 @@ from typing import Any
 import psycopg
 
 from objstore_core.base import clock
+from objstore_core.base.config import config
 from objstore_core.base.db.conninfo import Connection
 from objstore_core.base.errors import BackupDamaged, BackupError, BackupToolFailed
 from objstore_features.backup import names, scratch
@@ -44,7 +45,6 @@ _RESTORE_COMMAND = (
 _SETTINGS = {
     "listen_addresses": "",
     "hot_standby": "off",
-    "shared_buffers": "64MB",
     "max_connections": "10",
     "max_wal_size": "256MB",
     "autovacuum": "off",
@@ -83,6 +83,7 @@ def recovered(
         except BackupToolFailed as error:
             raise BackupDamaged(error.message) from None
         settings = _SETTINGS | _target(entry, to) | {"fsync": "on" if into else "off"}
+        settings["shared_buffers"] = f"{min(64, config().memory.limit // 64 >> 20)}MB"
         wal = WalFiles(destination, entry)
         with (
             data_directory.standalone(data),

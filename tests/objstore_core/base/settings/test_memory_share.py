@@ -8,7 +8,7 @@ from objstore_core.base.settings import values
 
 
 @pytest.mark.parametrize(
-    ("memory_mib", "expected_mib"), [(256, 32), (2048, 128), (16384, 256), (65536, 512)]
+    ("memory_mib", "expected_mib"), [(256, 16), (1024, 32), (2048, 128), (16384, 256), (65536, 512)]
 )
 def test_auto_is_a_share_of_memory(
     monkeypatch: pytest.MonkeyPatch, memory_mib: int, expected_mib: int
