@@ -142,7 +142,10 @@ async def _mixed(subject: Subject, options: argparse.Namespace) -> list[Result]:
         f"not repaired in {limit_s:.0f} s" if repair_s is None else f"repaired in {repair_s:.0f} s"
     )
     share = degraded.rate_until(repair_s or limit_s) / healthy.rate
-    _report(subject, "Mix, a drive lost", degraded, f"{note}, at {share:.2f} of the mix")
+    note += f", at {share:.2f} of the mix"
+    if after := degraded.rate_after(repair_s or limit_s):
+        note += f", then at {after / healthy.rate:.2f}"
+    _report(subject, "Mix, a drive lost", degraded, note)
     return [healthy, degraded]
 
 

@@ -257,8 +257,12 @@ class Reader:
         sums = body + size + low // BLOCK * 4
         sums_stop = sums + -(-(high - low) // BLOCK) * 4
         if located.layout == "coded":
-            payload = await window.coded(body + low, body + high)
-            table = await window.coded(sums, sums_stop)
+            if body + high == sums:  # a whole record, which its checksums follow
+                both = await window.coded(body, sums_stop)
+                payload, table = both[:size], both[size:]
+            else:
+                payload = await window.coded(body + low, body + high)
+                table = await window.coded(sums, sums_stop)
             if not records.verify_blocks(payload, low // BLOCK, table, located.offset):
                 # Every shard vouches for its blocks: what was coded was wrong already.
                 raise ShardCorrupt("A record failed verification.", segment=located.segment_id)

@@ -93,11 +93,13 @@ class Window:
             (index, offset, length, *striping.blocks(offset, length))
             for index, offset, length in striping.pieces(start, stop)
         ]
-        cells = [
-            asyncio.ensure_future(self._cell(index, low, high)) for index, _, _, low, high in pieces
-        ]
+        keys = [(index, low, high) for index, _, _, low, high in pieces]
+        cells: list[asyncio.Task[bytes]] = []
         try:
-            blocks = await asyncio.gather(*cells)
+            blocks = await self._healthy_cells(keys)
+            if blocks is None:
+                cells = [asyncio.create_task(self._cell(*key)) for key in keys]
+                blocks = await asyncio.gather(*cells)
         finally:
             for cell in cells:
                 cell.cancel()
@@ -163,6 +165,23 @@ class Window:
             await self._confirm()
             raise
 
+    async def _healthy_cells(self, keys: list[tuple[int, int, int]]) -> list[bytes] | None:
+        """None unless all arrive in time; the reads then go on for `_cell`.
+
+        A race for each cell costs more than its read, and each hedge reads k more shards. On busy
+        drives, hedges that start too early make further reads late.
+        """
+        drives = self.located.drives
+        if not keys or any(not drives[index] or self._is_known(index) for index, _, _ in keys):
+            return None
+        reads = [self._reading(key) for key in keys]
+        done, late = await asyncio.wait(
+            reads, timeout=self._pace.hedge_s, return_when=asyncio.FIRST_EXCEPTION
+        )
+        if late or any(read.exception() for read in done):
+            return None
+        return [read.result() for read in reads]
+
     async def _cell(self, index: int, first: int, last: int) -> bytes:
         """Blocks of one data shard: read, or decoded from others when that fails or takes long."""
         attempts: list[tuple[str, Callable[[], Awaitable[bytes]]]] = [
@@ -206,12 +225,14 @@ class Window:
 
     async def _range(self, index: int, first: int, last: int) -> bytes:
         """Verified blocks of one shard, shared by all of this window who want them."""
-        key = (index, first, last)
+        return await asyncio.shield(self._reading((index, first, last)))
+
+    def _reading(self, key: tuple[int, int, int]) -> asyncio.Task[bytes]:
         task = self._ranges.get(key)
         if task is None:
-            task = self._ranges[key] = asyncio.create_task(self._read_range(index, first, last))
+            task = self._ranges[key] = asyncio.create_task(self._read_range(*key))
             task.add_done_callback(_retrieved)
-        return await asyncio.shield(task)
+        return task
 
     async def _read_range(self, index: int, first: int, last: int) -> bytes:
         name = self._name(index)

@@ -6,7 +6,7 @@ from random import Random
 from uuid import uuid4
 
 import pytest
-from aiohttp.test_utils import TestServer
+from aiohttp import web
 
 from objstore_core.base.errors import DriveFull, NodeUnreachable, ShardCorrupt
 from storage_nodes.formats.channel import REQUEST, WRITE
@@ -24,7 +24,7 @@ over_http = pytest.mark.parametrize("store", ["http"], indirect=True)
 
 
 async def until(condition):
-    async with asyncio.timeout(60):
+    async with asyncio.timeout(20):
         while not condition():  # noqa: ASYNC110
             await asyncio.sleep(0.01)
 
@@ -34,10 +34,12 @@ async def store(request, on_disk):
     """Every test ends with a check that nothing is reserved."""
     on_disk.slots.buffers.limit_bytes = 4 * PIECE_BYTES
     door = HttpDoor("node-1", on_disk.slots, NodeKey(cluster=on_disk.cluster, secret=SECRET))
-    server = TestServer(door.application())
+    server = web.AppRunner(door.application())
+    await server.setup()
     context = tls.server_context(SECRET, "127.0.0.1") if "tls" in request.param else None
-    await server.start_server(ssl=context)
-    node = HttpNode(str(server.make_url("")), secret=SECRET, timeout_s=60)
+    await web.TCPSite(server, "127.0.0.1", 0, ssl_context=context).start()
+    address = f"{'https' if context else 'http'}://127.0.0.1:{server.addresses[0][1]}"
+    node = HttpNode(address, secret=SECRET, timeout_s=60)
     made = HttpShardStore(on_disk.identity.drive, node)
     made.read_channels.close()
     made.file_channels.close()
@@ -48,7 +50,7 @@ async def store(request, on_disk):
     yield made
     await until(lambda: on_disk.slots.buffers.used_bytes == 0)
     await node.close()
-    await server.close()
+    await server.cleanup()
 
 
 async def create(store):
