@@ -131,7 +131,7 @@ async def _mixed(subject: Subject, options: argparse.Namespace) -> list[Result]:
     await load.fill(int(options.data_gib * GIB))
     await _drain(subject)
     os.sync()
-    healthy = await load.run(METHODS, options.seconds)
+    healthy = await load.run(METHODS, options.healthy_s or options.seconds)
     _report(subject, "Mix", healthy, f"encoded {await _drain(subject):.0f} s later")
     subject.lose_drive()
     limit_s = options.seconds + options.repair_wait_s
@@ -154,6 +154,7 @@ def main() -> int:
     loads = {"puts": _small_puts, "mix": _mixed}
     parser = argparse.ArgumentParser(prog="python -m benchmarks.sustained", description=__doc__)
     parser.add_argument("--seconds", type=float, default=300, help="of each load")
+    parser.add_argument("--healthy-s", type=float, help="of the mix before the loss, if different")
     parser.add_argument("--conc", type=int, default=32, help="connections")
     parser.add_argument("--data-gib", type=float, default=4, help="stored before the mix begins")
     parser.add_argument(
@@ -163,8 +164,8 @@ def main() -> int:
     parser.add_argument("--only", choices=loads)
     parser.add_argument("--alone", action="store_true", help="without MinIO")
     options = parser.parse_args()
-    if min(options.seconds, options.conc, options.data_gib) <= 0:
-        parser.error("--seconds, --conc and --data-gib must be above 0")
+    if min(options.seconds, options.healthy_s or 1, options.conc, options.data_gib) <= 0:
+        parser.error("--seconds, --healthy-s, --conc and --data-gib must be above 0")
     if options.memory_gib and options.memory_gib < 2:
         parser.error("--memory-gib must be 0 or at least 2")
     titles = ["Load", "Store", "Requests/s", "In the worst 5 s", "p50, ms", "p99", "p99.9", "Note"]

@@ -8,10 +8,12 @@ from __future__ import annotations
 
 import time
 from collections.abc import Iterator
+from uuid import UUID
 
 from objstore_core.django_helpers import statements
 from objstore_core.jobs.catalogue import FAMILIES, REPAIR
-from objstore_core.jobs.step import Step
+from objstore_core.jobs.models import READY, Job
+from objstore_core.jobs.step import NotYet, Step
 from objstore_features.activity.recorder import FLUSH_EVERY_S, LATENCY_BOUNDS_S, WHOLE_STORE
 
 # With this many shards more than it needs, a segment still has a spare one after the next loss.
@@ -23,6 +25,7 @@ ACTIVE_REQUESTS = 0.25
 _CHECK_EVERY_S = 1.0
 
 # A repair's priority is its number of spare shards, or 100 more once it has had to wait.
+_URGENT = [spare + waited for spare in range(SAFE_SPARE_SHARDS) for waited in (0, 100)]
 # Sent and unsent jobs are asked for separately, because each kind has its own index.
 _CAN_WAIT = """
 WITH due AS NOT MATERIALIZED (
@@ -50,6 +53,23 @@ SELECT sum(requests * duration_s) / greatest(1, extract(epoch FROM statement_tim
 """
 
 
+def let_urgent_pass(job_id: UUID, cursor: object) -> Iterator[Step]:
+    """Send a repair that can wait to the back of the broker's queue if an urgent one is in it.
+
+    All repairs ahead of the urgent one would otherwise run without a rest. The cursor records
+    that a job has given way, which it does only once.
+    """
+    urgent = Job.objects.filter(family=REPAIR.name, priority__in=_URGENT)
+    if (
+        cursor is None
+        and urgent.filter(state=READY, sent_at__isnull=False).exists()
+        and not urgent.filter(pk=job_id).exists()
+        and _has_active_clients()
+    ):
+        yield Step(done=0, cursor="gave way")
+        raise NotYet("a more urgent repair goes first", after_s=0)
+
+
 def rest(worked_s: float, spare_shards: int, step: Step) -> Iterator[Step]:
     """Wait after the repair of a segment that had `spare_shards`, yielding `step` meanwhile."""
     left_s = min(worked_s * REST_FACTOR, MAX_REST_S) if spare_shards >= SAFE_SPARE_SHARDS else 0
@@ -75,7 +95,7 @@ def _can_wait() -> bool:
         _CAN_WAIT,
         pool=[name for name, family in FAMILIES.items() if not family.external],
         repair=REPAIR.name,
-        urgent=[spare + waited for spare in range(SAFE_SPARE_SHARDS) for waited in (0, 100)],
+        urgent=_URGENT,
         max_rest_s=MAX_REST_S,
     )
     return bool(can_wait)

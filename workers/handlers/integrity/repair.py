@@ -76,6 +76,7 @@ def repair(subject: str, cursor: Any, context: Context) -> Iterator[Step]:
     row = layouts.segment(UUID(subject))
     if row is None or row.state not in ("sealed", "stored"):
         return
+    yield from repair_pacing.let_urgent_pass(context.job_id, cursor)
     yield from _mend(row, storage(), context)
 
 

@@ -102,6 +102,12 @@ def test_what_if_is_drawn_on_the_map(page):
     assert_accessible(page)
 
 
+def test_the_memory_page_shows_the_gateways_pools(page):
+    page.goto("/ui/cluster/memory/")
+    expect(page.get_by_label("Memory in use for writes")).to_be_visible()
+    assert_accessible(page)
+
+
 def test_running_a_scheduled_job_now(page):
     page.goto("/ui/jobs/")
     assert_accessible(page)

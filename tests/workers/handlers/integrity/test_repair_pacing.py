@@ -18,6 +18,7 @@ from tests.support.work import perform
 from workers.handlers.integrity import repair
 from workers.handlers.segments import encode
 from workers.runtime import repair_pacing
+from workers.runtime.runner import run_job
 
 STEP = Step(done=1)
 
@@ -54,6 +55,15 @@ def test_repair_rests_only_with_a_spare_shard_beyond_the_next_loss(drives, sleep
 def test_the_rest_follows_the_work_and_is_bounded(sleeps, worked_s, rest_s):
     list(repair_pacing.rest(worked_s, 2, STEP))
     assert sum(sleeps) == rest_s
+
+
+@pytest.mark.parametrize(("priority", "outcomes"), [(2, ["not yet", "done"]), (1, ["done"])])
+def test_a_repair_that_can_wait_lets_an_urgent_one_pass_once(drives, sleeps, priority, outcomes):
+    Job.objects.update(priority=101)
+    pack = big(drives)
+    enqueue(REPAIR, pack.id, priority=priority)
+    job = Job.objects.get(family=REPAIR.name, subject=str(pack.id))
+    assert [run_job(job.pk) for _ in outcomes] == outcomes
 
 
 def starve_another_job():
