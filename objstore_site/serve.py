@@ -34,7 +34,7 @@ from objstore_site.processes.readiness import announce
 from objstore_site.processes.usable import refuse_unusable_settings
 from objstore_site.running import reach_running_store
 from objstore_site.startup import copies
-from storage_nodes.node import added_drives, one_drive
+from storage_nodes.node import added_drives
 
 # Background work yields to the data path where Linux compares processes. Where it compares sessions
 # first (sched(7), "The autogroup feature"), each keeps its share.
@@ -165,7 +165,7 @@ def main(argv: Sequence[str] | None = None) -> None:
 def _layout(role: str) -> memory_plan.Layout:
     current, has_runner = config(), MARK in environment()
     is_shared = has_runner or "OBJSTORE_MEMORY_LIMIT" in current.explicit
-    is_direct = has_runner and current.cluster.idle_s and one_drive.is_marked(current.home)
+    is_direct = has_runner and worker_pools.prefers_threads(current)
     return memory_plan.Layout(
         role=role,
         is_alone=not is_shared and host_limits.has_own_memory_limit(),

@@ -178,7 +178,7 @@ def _receive(
         while start < end:
             check()
             path = work / timelines.segment_name(timeline, start, size)
-            length = min(end - start, size - start % size, envelope.MAX_CONTENT_BYTES)
+            length = min(end - start, size - start % size, envelope.part_bytes())
             with (path if path.exists() else path.with_suffix(".partial")).open("rb") as file:
                 file.seek(start % size)
                 content = file.read(length)

@@ -158,12 +158,12 @@ def _copy(
 
 
 def _split(pieces: Iterable[bytes]) -> Iterator[bytes]:
-    buffer = bytearray()
+    buffer, size = bytearray(), envelope.part_bytes()
     for piece in pieces:
         buffer += piece
-        while len(buffer) >= envelope.MAX_CONTENT_BYTES:
-            yield bytes(buffer[: envelope.MAX_CONTENT_BYTES])
-            del buffer[: envelope.MAX_CONTENT_BYTES]
+        while len(buffer) >= size:
+            yield bytes(buffer[: size])
+            del buffer[: size]
     if buffer:
         yield bytes(buffer)
 

@@ -26,6 +26,11 @@ _PURPOSE = "backup"
 _NONCE = bytes(12)
 
 
+def part_bytes() -> int:
+    """Where streams are split. Sealing or opening a part copies it repeatedly."""
+    return min(MAX_CONTENT_BYTES, config().memory.limit // 256)
+
+
 def seal(name: str, content: bytes) -> bytes:
     """The file that holds `content`. It opens only under the same name."""
     assert len(content) <= MAX_CONTENT_BYTES

@@ -20,10 +20,9 @@ from objstore_site.local.interpreter import Interpreter, Starter
 from objstore_site.local.marks import MARK
 from objstore_site.local.on_demand import OnDemand, WithSockets
 from objstore_site.local.stages import Stage
-from objstore_site.processes import listeners
+from objstore_site.processes import listeners, worker_pools
 from objstore_site.processes.connections import JOURNAL_WORKERS
 from objstore_site.running import Servers
-from storage_nodes.node import one_drive
 
 # The directory that holds our packages: the checkout, or site-packages.
 REPOSITORY = Path(__file__).resolve().parent.parent.parent
@@ -54,7 +53,7 @@ class Plan:
         self._has_swift = config.swift.port is not None
         is_alone = not (config.database.url or config.redis.url or membership.read(home.path))
         # Whether one worker runs all jobs, without Celery.
-        self.is_direct = is_alone and bool(config.cluster.idle_s) and one_drive.is_marked(home.path)
+        self.is_direct = is_alone and worker_pools.prefers_threads(config)
         self._fresh = Interpreter(
             environment=_inherited(config, home, servers), directory=REPOSITORY
         )

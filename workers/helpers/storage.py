@@ -19,6 +19,7 @@ from objstore_core.base.db.pools import Lanes
 from objstore_core.base.errors import NodeUnreachable
 from objstore_core.base.io import bridge
 from objstore_core.base.io.malloc import keep_freed_buffers
+from objstore_core.base.settings.scaling import TINY_BYTES
 from storage_nodes.cluster.fleet import Avoided
 from storage_nodes.cluster.inventory import Inventory
 from storage_nodes.cluster.placement import Candidate
@@ -85,8 +86,9 @@ class ClusterStorage:
     """The real one."""
 
     def __init__(self) -> None:
-        keep_freed_buffers()
         current = config()
+        if current.memory.limit >= TINY_BYTES:
+            keep_freed_buffers()
         key = keyfile.load(current.nodes.key_file)
         self.cluster = key.cluster
         self._verifier = Verifier(key.secret, current.jobs.drive_timeout_s)

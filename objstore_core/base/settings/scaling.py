@@ -6,6 +6,8 @@
 from __future__ import annotations
 
 _MIB = 1 << 20
+# Below this budget, there is no room for the processes of Celery or for idle buffers.
+TINY_BYTES = 768 * _MIB
 
 
 def scaled_defaults(budget_bytes: int, cores: int, workers: int | None = None) -> dict[str, int]:
@@ -13,7 +15,7 @@ def scaled_defaults(budget_bytes: int, cores: int, workers: int | None = None) -
     mib = budget_bytes // _MIB
     workers = workers or _clamp(mib // 768, 1, cores // 2)
     # A machine has a little less memory than its nominal size.
-    is_tiny, is_small = mib < 768, mib < 1536
+    is_tiny, is_small = budget_bytes < TINY_BYTES, mib < 1536
     return {
         "s3.workers": workers,
         "database.shared_buffers": shared_buffers(budget_bytes),
