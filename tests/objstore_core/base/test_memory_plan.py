@@ -9,6 +9,7 @@ from objstore_core.base.errors import ConfigurationError
 from objstore_core.base.memory_plan import Layout, shares
 from objstore_core.base.settings.scaling import scaled_defaults
 from objstore_site.processes.usable import refuse_unusable_settings
+from objstore_site.processes.worker_pools import prefers_threads
 
 MIB = 1 << 20
 
@@ -32,6 +33,11 @@ def test_a_small_budget_lowers_the_defaults_however_many_cores_there_are():
         assert attrgetter(key)(config) == value, key
     assert (config.s3.workers, config.jobs.workers) == (1, 1)
     assert shares(config, Layout())["gateway"] == 144 * MIB
+
+
+def test_a_tiny_host_runs_its_jobs_without_celery(tmp_path):
+    assert prefers_threads(configured("512MiB", home=tmp_path))
+    assert not prefers_threads(configured("1GiB", home=tmp_path))
 
 
 def test_explicit_settings_win():
