@@ -107,9 +107,9 @@ async def _crowd(signer: Signer, load: Load) -> tuple[Counter[str], list[float]]
 
 
 def pss_bytes(directory: Path) -> int:
-    """The memory of all processes that work in this directory."""
+    """The memory of a store whose home is this directory, or `data` in it."""
     total = 0
-    for pid in processes.of_home(directory):
+    for pid in processes.of_home(directory) | processes.of_home(directory / "data"):
         with suppress(OSError, IndexError):
             text = Path(f"/proc/{pid}/smaps_rollup").read_text()
             total += int(re.findall(r"Pss: +(\d+)", text)[0]) * KIB
@@ -121,7 +121,7 @@ def _measure(name: str, server: peers.Server, loads: list[Load]) -> Counter[str]
     bodies = {"": b"", "/small": bytes(_CONTENT[: 4 * KIB]), "/film": bytes(_CONTENT) * 400}
     for path, body in bodies.items():
         asyncio.run(once(signer, "PUT", f"/crowd{path}", body=body))
-    wait_until_idle(server.directory)
+    wait_until_idle(server.directory / "data")
     seen: Counter[str] = Counter()
     for load in loads:
         began, peak = time.monotonic(), 0
