@@ -4,6 +4,7 @@ from __future__ import annotations
 
 import argparse
 import multiprocessing
+import os
 import secrets
 import socket
 import ssl
@@ -58,6 +59,8 @@ def main() -> None:
             pem = Path(cleanup.enter_context(tempfile.TemporaryDirectory()), "server.pem")
             pem.write_text(tls.server_pem(secret, "127.0.0.1"))
             settings["OBJSTORE_TLS_CERT_FILE"] = str(pem)
+            pem.with_name("authority.pem").write_text(tls.authority_pem(secret))
+            os.environ["AWS_CA_BUNDLE"] = str(pem.with_name("authority.pem"))
         store = cleanup.enter_context(own_store(settings, has_one_drive=True))
         wait_until_idle(store.home)
         before, fork = pss_bytes(store.home), multiprocessing.get_context("fork")

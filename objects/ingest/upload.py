@@ -32,8 +32,8 @@ SPOOL_BYTES = 16 << 20
 _OPEN_FROM_BYTES = 2 << 20
 # A client that sends this much without delay waits for buffers, instead of being written twice.
 _PROBE_BYTES = 512 << 10
-# After this much, a fast upload lets the queued ones go first.
-_TURN_BYTES = 48 << 20
+# After its turn, a fast upload lets the queued ones go first. A long queue makes turns shorter.
+_MIN_TURN_BYTES, _MAX_TURN_BYTES, _ROUND_BYTES = 9 << 20, 48 << 20, 1 << 30
 _MAX_PIECES = 256
 # A client is slow once it lags this long behind this rate. An open segment is worth a longer wait.
 _RATE, _LAG_S, _OPEN_LAG_S = 1 << 20, 1.0, 5.0
@@ -53,6 +53,7 @@ class Upload:
         self._owner = (self._tenant, size <= PIECE)  # small uploads have a queue of their own
         self._needed = STREAM_BYTES if writer else 2 * size  # a pack copies what it appends
         self._buffers: budget.Reservation | None = None
+        self._counted = budget.Reservation(self._budget.uploads, self._tenant)
         self._hashing: Hashing | None = None
         # The bytes that the writer has not got yet are in the spool, and then in the list.
         self._spool: Spool | None = None
@@ -68,6 +69,10 @@ class Upload:
     async def receive(self, body: Body, hashing: Hashing, encryptor: Encryptor | None) -> None:
         """Read and hash the whole body."""
         self._hashing, received = hashing, 0
+        transfer = transfers.current.get()
+        if transfer is not None and transfer.is_refusable and self._missing > PIECE:
+            self._counted = await transfer.wait_for(self._budget.uploads, 1)
+            self._watch()
         await transfers.admit(transfers.UPLOAD_BYTES)
         if isinstance(body, Whole | Spooled):
             await self._acquire()
@@ -126,6 +131,13 @@ class Upload:
         return self._buffers is None or self._budget.writes.queued > 0
 
     @property
+    def _is_turn_over(self) -> bool:
+        queued = self._budget.writes.queued
+        if not queued or min(self._segment_bytes, self._missing) < _MIN_TURN_BYTES:
+            return False
+        return self._segment_bytes >= min(_MAX_TURN_BYTES, _ROUND_BYTES // queued)
+
+    @property
     def _max_lag_s(self) -> float:
         if self._is_contended:
             return _CONTENDED_LAG_S
@@ -155,7 +167,7 @@ class Upload:
             return
         if self._is_slow:
             await self._park()
-        elif self._segment_bytes >= _TURN_BYTES and self._is_contended:
+        elif self._is_turn_over:
             await self._park()
             await self._acquire()
 
@@ -183,8 +195,10 @@ class Upload:
             self._segment_bytes = 0
         if await self._spill():
             self._release()
-        else:
+        elif self._buffers is not None:
             self._keep_buffers()
+        else:
+            self._counted.release()
 
     async def _spill(self) -> bool:
         """Move the listed pieces to the spool. False if it cannot take them."""
@@ -204,6 +218,7 @@ class Upload:
         """Without a spool they are held to the end. If it can, that delays only new requests."""
         assert self._buffers is not None
         self._cannot_spool = True
+        self._counted.release()
         kept = budget.Reservation(self._budget.transfers, self._tenant)
         if kept.try_resize(self._needed) or self._hashing is None:
             kept.resize(self._needed)
@@ -236,6 +251,7 @@ class Upload:
     async def _acquire(self) -> None:
         if self._buffers is None:
             self._is_queued = True
+            self._counted.resize(1)
             self._watch()
             self._hold(await self._budget.writes.take(self._needed, self._owner))
             self._is_queued = False
@@ -246,6 +262,7 @@ class Upload:
         self._watch()
 
     def _release(self) -> None:
+        self._counted.release()
         if self._buffers is not None:
             self._buffers.release()
         if self._timer is not None:

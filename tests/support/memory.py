@@ -16,7 +16,8 @@ def budget_of(size_bytes, loop=None):
 
 
 def is_whole(made):
-    return not any(pool.used or pool.queued for pool in (made.transfers, made.writes, made.reads))
+    pools = (made.transfers, made.writes, made.reads, made.uploads)
+    return not any(pool.used or pool.queued for pool in pools)
 
 
 async def until(condition):

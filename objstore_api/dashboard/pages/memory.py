@@ -15,6 +15,7 @@ from objstore_core.base.observability import metrics
 _POOLS = {
     "requests": "A turn among the requests at work",
     "transfers": "Memory to start a transfer",
+    "uploads": "A turn among the fast uploads",
     "writes": "Memory to write to the drives",
     "reads": "Memory to read from the drives",
 }

@@ -45,6 +45,8 @@ PIPELINED = 16
 PIPELINED_MOST = 256
 # Larger ends of answers are written at once.
 LATER_BYTES = 64 << 10
+# Of one read: before the application has asked for a body, after that, and for a fast upload.
+_FIRST_READ_BYTES, _SLOW_READ_BYTES, READ_BYTES = 32 << 10, 128 << 10, 256 << 10
 _READS = frozenset({"GET", "HEAD"})
 _FRAMING = frozenset({b"content-length", b"transfer-encoding"})
 
@@ -55,6 +57,7 @@ class Company(Protocol):
     application: Application
     refusing: Application
     is_stopping: bool
+    buffer: memoryview
     open: set[Connection]
     idle: OrderedDict[Connection, None]
 
@@ -66,7 +69,7 @@ class Company(Protocol):
     def gone(self, one: Connection) -> None: ...
 
 
-class Connection(asyncio.Protocol):
+class Connection(asyncio.BufferedProtocol):
     """One client's connection. The parser calls `on_...`, the transport the rest."""
 
     __slots__ = (
@@ -121,6 +124,17 @@ class Connection(asyncio.Protocol):
         self._reading = None
         del self._parser
         self.resume_writing()
+
+    def get_buffer(self, sizehint: int) -> memoryview:
+        buffer, reading = self._connections.buffer, self._reading
+        if reading is None or not reading.is_asked:
+            return buffer[:_FIRST_READ_BYTES]
+        is_fast = self.flow.read_ahead == transfers.FAST_READ_AHEAD
+        return buffer if is_fast else buffer[:_SLOW_READ_BYTES]
+
+    def buffer_updated(self, nbytes: int) -> None:
+        if not self._is_broken:
+            self.data_received(bytes(self._connections.buffer[:nbytes]))
 
     def data_received(self, data: bytes) -> None:
         if self._is_broken:

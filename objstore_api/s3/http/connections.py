@@ -15,7 +15,7 @@ from contextlib import suppress
 from itertools import islice
 
 from objstore_api.s3.http import unsent
-from objstore_api.s3.http.connection import Connection
+from objstore_api.s3.http.connection import READ_BYTES, Connection
 from objstore_api.s3.http.exchange import Application, bare_refusal
 from objstore_core.base.io import descriptors
 from objstore_core.base.observability import metrics
@@ -51,6 +51,7 @@ class Connections:
     ) -> None:
         self.application = application
         self.refusing = refusing
+        self.buffer = memoryview(bytearray(READ_BYTES))  # each read is copied out of it at once
         self.open: set[Connection] = set()
         # Those without a request, the longest idle first.
         self.idle: OrderedDict[Connection, None] = OrderedDict()

@@ -110,13 +110,14 @@ class Exchange:
 
     __slots__ = (
         "_chunks", "_connection", "_has_ended", "_head", "_is_chunked", "_is_lost",
-        "_may_continue", "_size", "_waiter", "is_whole", "keeps_alive", "scope", "taken", "task",
+        "_may_continue", "_size", "_waiter", "is_asked", "is_whole", "keeps_alive", "scope",
+        "taken", "task",
     )  # fmt: skip
 
     def __init__(self, connection: Line, scope: Message, keeps_alive: bool) -> None:
         self.scope = scope
         self.keeps_alive = keeps_alive
-        self.is_whole = False
+        self.is_whole = self.is_asked = False
         self.taken = 0  # bytes of the body that have come
         self.task: asyncio.Task[None] | None = None
         self._may_continue = True
@@ -136,12 +137,14 @@ class Exchange:
             await application(self.scope, self.receive, self.send)
         except Exception:
             log.exception("Unhandled error in request")
+        self._chunks.clear()  # the connection of a refused upload stays for a while
         if connection.answering is self:
             connection.transport.abort()
             connection.over(self)
 
     async def receive(self) -> Message:
         """The next piece of the body; afterwards, that the client has gone."""
+        self.is_asked = True
         while True:
             if self._chunks:
                 kept = len(self._chunks)

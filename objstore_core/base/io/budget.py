@@ -16,6 +16,8 @@ from objstore_core.base.observability import metrics
 
 # More fast downloads at once would only make each turn of the event loop longer.
 _MAX_READ_BYTES = 192 << 20
+# With more, an accepted upload could wait for the drives until its client gives up.
+_MAX_FAST_UPLOADS = 320
 _MIN_QUEUED, _MAX_QUEUED = 256, 4096
 
 
@@ -155,7 +157,8 @@ class Budget:
     """The pools are separate so that no kind of transfer can starve another.
 
     `transfers` has the little that each transfer holds from start to end, `writes` the buffers of
-    uploads on their way to the drives, and `reads` the windows of fast downloads.
+    uploads on their way to the drives, and `reads` the windows of fast downloads. `uploads` counts
+    the large uploads that are not known to be slow.
     """
 
     def __init__(self, size_bytes: int, settings: Config) -> None:
@@ -163,6 +166,7 @@ class Budget:
         reads = min(size_bytes // 10, _MAX_READ_BYTES)
         self.writes, self.reads = Pool("writes", writes), Pool("reads", reads)
         self.transfers = Pool("transfers", size_bytes - writes - reads, _queue_length(size_bytes))
+        self.uploads = Pool("uploads", _MAX_FAST_UPLOADS, _MIN_QUEUED, counts_bytes=False)
         self.queue_timeout_s = settings.s3.queue_timeout_s
         # When an upload that holds write buffers last made progress.
         self.written_at = 0.0

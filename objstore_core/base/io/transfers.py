@@ -18,8 +18,8 @@ FLOW = "objstore.flow"
 # What a slow transfer holds: a block, or a read from the socket, and the request's own state.
 DOWNLOAD_BYTES, UPLOAD_BYTES = 80 << 10, 160 << 10
 _TLS_BYTES = 256 << 10
-# A small body fits below the first, so that it never pauses its connection.
-READ_AHEAD, FAST_READ_AHEAD = 72 << 10, 512 << 10
+# A connection stops reading once it holds more of a body than this.
+READ_AHEAD, FAST_READ_AHEAD = 24 << 10, 512 << 10
 # Bodies are held whole, for clients of unknown speed, only while `reads` is used less than this.
 _WHOLE_BYTES = 48 << 20
 
@@ -71,22 +71,31 @@ class Transfer:
         if self.try_admit(size_bytes) or not self.may_queue:
             return
         self.may_queue = False
-        self.release_slot()
-        pools, began = budget.current(), monotonic()
         size_bytes += _TLS_BYTES * self.flow.is_tls
-        progress.pause()
-        try:
-            taken = await pools.transfers.take(size_bytes, self.owner, pools.queue_timeout_s)
-        finally:
-            progress.advance()
-            self.queued_s += monotonic() - began
+        taken = await self.wait_for(budget.current().transfers, size_bytes)
         if self._is_closed or self._admitted is not None:
             taken.release()
         else:
             self._admitted = taken
 
+    @property
+    def is_refusable(self) -> bool:
+        """Whether load may still refuse the request."""
+        return self.may_queue and self._admitted is None and not self._is_closed
+
+    async def wait_for(self, pool: Pool, amount: int) -> Reservation:
+        """Raises `Overloaded` once the request has spent its time in queues."""
+        self.release_slot()
+        began, left_s = monotonic(), budget.current().queue_timeout_s - self.queued_s
+        progress.pause()
+        try:
+            return await pool.take(amount, self.owner, max(0.0, left_s))
+        finally:
+            progress.advance()
+            self.queued_s += monotonic() - began
+
     def try_admit(self, size_bytes: int) -> bool:
-        """The same without waiting. A request that gets no memory keeps its slot."""
+        """`admit` without waiting. A request that gets no memory keeps its slot."""
         if self._admitted is None and not self._is_closed:
             size_bytes += _TLS_BYTES * self.flow.is_tls
             self._admitted = budget.current().transfers.try_take(size_bytes, self.owner)

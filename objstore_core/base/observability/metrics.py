@@ -112,7 +112,7 @@ buffer_limit = Metric("objstore_buffer_limit_bytes", GAUGE, "Size of each pool o
 buffer_used = Metric("objstore_buffer_used_bytes", GAUGE, "Memory that is reserved from each pool.", "pool")
 queued_requests = Metric("objstore_queued_requests", GAUGE, "Requests that wait, by the pool that they wait for.", "pool")
 queue_wait = Metric("objstore_queue_wait_seconds", HISTOGRAM, "Time that queued requests waited for a pool.", "pool")
-queue_refusals = Metric("objstore_queue_refusals_total", COUNTER, "Requests refused because a queue was full or took too long.", "pool", known=("requests", "transfers"))
+queue_refusals = Metric("objstore_queue_refusals_total", COUNTER, "Requests refused because a queue was full or took too long.", "pool", known=("requests", "transfers", "uploads"))
 spooled = Metric("objstore_spooled_bytes", GAUGE, "Bytes of slow uploads in temporary files.")
 connections = Metric("objstore_connections", GAUGE, "Open connections on the S3, Swift and cell ports.")
 connections_evicted = Metric("objstore_connections_evicted_total", COUNTER, "Idle connections closed to make room for new ones.")

@@ -97,7 +97,7 @@ def test_a_stalled_upload_holds_no_buffers_and_no_slot(run, size, headers):
         async with port.request("PUT", "slow", length=size, headers=headers) as (reader, writer):
             writer.write(content[: 3 * MIB + 1])
             await until(lambda: budget.written_at and not budget.writes.used)
-            assert budget.transfers.used == transfers.UPLOAD_BYTES
+            assert (budget.transfers.used, budget.uploads.used) == (transfers.UPLOAD_BYTES, 0)
             assert b" 200 " in await port.put("fast", CONTENT)
             writer.write(content[3 * MIB + 1 :])
             assert hashlib.md5(content).hexdigest().encode() in await head_of(reader)
@@ -155,18 +155,19 @@ def test_bodies_that_wait_for_one_commit_do_not_block_each_other(run, api):
     run(scenario)
 
 
-def test_without_memory_large_requests_wait_or_are_refused_before_their_body(run):
+@pytest.mark.parametrize("name", ["transfers", "uploads"])
+def test_large_requests_wait_for_a_full_pool_or_are_refused_before_their_body(run, name):
     async def scenario(port):
-        pool, waits = port.budget.transfers, {"headers": [("expect", "100-continue")]}
+        pool, waits = getattr(port.budget, name), {"headers": [("expect", "100-continue")]}
         others = pool.try_take(pool.size)
         port.budget.queue_timeout_s = 0
-        async with port.request("PUT", "key", length=MIB, **waits) as (reader, _):
+        async with port.request("PUT", "key", length=2 * MIB, **waits) as (reader, _):
             refusal = await head_of(reader)
         assert refusal.startswith(b"HTTP/1.1 503")
         assert b"retry-after: 1" in refusal.lower()
 
         port.budget.queue_timeout_s = 100
-        queued = asyncio.create_task(port.put("key", CONTENT[:MIB]))
+        queued = asyncio.create_task(port.put("key", CONTENT[: 2 * MIB]))
         await until(lambda: pool.queued)
         assert b" 200 " in await port.put("small", b"abc")
         assert await port.holds("small", b"abc")
