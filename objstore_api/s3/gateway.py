@@ -202,7 +202,10 @@ class Gateway:
             self._accounting.add(call, bucket, status, error, self._inflight)
             if bucket is not None and is_logged(bucket):
                 bucket_log.log_request(self._store, bucket, call, status, error, reply)
-            error = None  # its traceback holds this frame, which would hold it
+            if error is not None:
+                error.__traceback__ = (
+                    None  # its frames hold it, and so would stay with their buffers
+                )
 
     async def refuse(self, scope: Scope, receive: Receive, send: Send) -> None:
         """Answer what is no HTTP, or too much of it: the scope's `status` is 400 or 431."""

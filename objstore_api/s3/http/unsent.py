@@ -27,7 +27,8 @@ def limit(transport: asyncio.Transport, size_bytes: int) -> None:
     The kernel would take megabytes for a slow client, and a container is charged for them. Bytes
     in flight do not count, so a distant client is not slowed down.
     """
-    transport.set_write_buffer_limits(high=4096, low=0)
+    # Any unsent rest keeps its whole piece in memory. With 0, a TLS transport would never resume.
+    transport.set_write_buffer_limits(high=1, low=0)
     if (sock := transport.get_extra_info("socket")) is not None:
         with suppress(OSError, ValueError):  # closed at this moment
             sock.setsockopt(socket.IPPROTO_TCP, socket.TCP_NOTSENT_LOWAT, size_bytes)
