@@ -91,6 +91,7 @@ nav:
       - monitoring.md
       - how-to/drives.md
       - how-to/default-policy.md
+      - compression.md
       - how-to/maintenance.md
       - how-to/keys.md
       - how-to/backups.md
@@ -119,6 +120,7 @@ nav:
           - Overview: formats/README.md
           - formats/shard-file.md
           - formats/pack-segment.md
+          - formats/compressed-segment.md
           - formats/journal.md
           - formats/encryption.md
           - formats/keys.md

@@ -9,6 +9,7 @@ from collections.abc import Awaitable, Callable, Sequence
 from typing import BinaryIO, Protocol
 from uuid import UUID
 
+from storage_nodes.cluster.fleet import Fleet
 from storage_nodes.located import Located as Located
 from storage_nodes.located import Stored as Stored
 
@@ -40,6 +41,7 @@ class Stream(Protocol):
 class Segments(Protocol):
     """Appending small bodies, writing large ones, reading both."""
 
+    fleet: Fleet
     is_database_full: bool
     is_database_outdated: bool
 

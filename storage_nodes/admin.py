@@ -20,6 +20,7 @@ from storage_nodes.maintenance import checks
 from storage_nodes.models import (
     MOST_WEIGHT,
     ClusterSetting,
+    Compression,
     DatabaseHistory,
     DefaultPolicy,
     DivergedRow,
@@ -147,7 +148,17 @@ class DriveAdmin(KeptAdmin):
 class SegmentAdmin(LongList):
     """Segments: where the bytes are."""
 
-    list_display = ("id", "storage_policy", "layout", "state", "epoch", "size", "drives", "created")
+    list_display = (
+        "id",
+        "storage_policy",
+        "layout",
+        "state",
+        "epoch",
+        "size",
+        "stored_size",
+        "drives",
+        "created",
+    )
     list_filter = ("state", "layout", PolicyFilter)
     search_help_text = "The id of a segment"
     search_fields = ids = ("id",)
@@ -192,6 +203,13 @@ class DefaultPolicyAdmin(ReadOnlyAdmin):
     """What new buckets get; `objstore cluster default-policy` changes it."""
 
     list_display = search_fields = ("policy", "source")
+
+
+@admin.register(Compression)
+class CompressionAdmin(ReadOnlyAdmin):
+    """`objstore cluster compression` changes it."""
+
+    list_display = search_fields = ("enabled",)
 
 
 @admin.register(ClusterSetting)

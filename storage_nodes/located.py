@@ -28,6 +28,7 @@ class Located:
     length: int
     confirmed: Sequence[int] | None = None  # durable bytes of each copy; None: not known
     amiss: Sequence[int] | None = None  # indexes of shards that are recorded as lost or damaged
+    stored_size: int | None = None  # of a compressed segment
 
 
 @dataclass(slots=True, eq=False)

@@ -14,6 +14,7 @@ from storage_nodes.segment_models import RetiredLayout, Segment, SegmentCheck, S
 __all__ = [
     "MOST_WEIGHT",
     "ClusterSetting",
+    "Compression",
     "DatabaseHistory",
     "DefaultPolicy",
     "DivergedRow",
@@ -157,6 +158,21 @@ class DefaultPolicy(models.Model):
 
     def __str__(self) -> str:
         return self.policy
+
+
+class Compression(models.Model):
+    """Whether segments are compressed at rest. At most one row; without it they are not."""
+
+    id = models.SmallIntegerField(primary_key=True, default=1, editable=False)
+    enabled = models.BooleanField()
+
+    class Meta:
+        db_table = "compression"
+        verbose_name_plural = "compression"
+        constraints = [models.CheckConstraint(condition=Q(id=1), name="compression_one_row")]
+
+    def __str__(self) -> str:
+        return "on" if self.enabled else "off"
 
 
 class ClusterSetting(models.Model):

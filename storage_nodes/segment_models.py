@@ -47,6 +47,12 @@ class Segment(models.Model):
         models.BigIntegerField(), null=True, blank=True, help_text="Durable bytes of each copy"
     )
     cell_size = models.IntegerField(null=True, blank=True)
+    stored_size = models.BigIntegerField(
+        null=True, blank=True, help_text="Bytes after compression; empty if it is not compressed"
+    )
+    is_incompressible = models.BooleanField(
+        db_default=False, help_text="Compression would save too little, and is not tried again"
+    )
     created = models.DateTimeField(db_default=Now())
     sealed_at = models.DateTimeField(null=True, blank=True)
     successor = models.UUIDField(

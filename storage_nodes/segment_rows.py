@@ -44,7 +44,9 @@ _ABANDON = """
 UPDATE segment SET state = 'dead', owner = NULL, lease_until = NULL, changed = now()
 WHERE id = ANY(%s) AND owner = %s AND (state = 'writing') IS TRUE RETURNING id
 """
-_FRESH = "SELECT layout, state, epoch, drives, size, cell_size FROM segment WHERE id = %s"
+_FRESH = """
+SELECT layout, state, epoch, drives, size, cell_size, stored_size FROM segment WHERE id = %s
+"""
 _NOTICED = """
     SELECT CASE WHEN segment_noticed(%(id)s, %(epoch)s, %(index)s, %(state)s)
            THEN (SELECT drives[%(index)s + 1] FROM segment WHERE id = %(id)s) END
@@ -69,6 +71,7 @@ class Whereabouts:
     drives: Sequence[int]
     size: int
     cell_size: int | None
+    stored_size: int | None = None
 
 
 class SegmentRows:

@@ -29,6 +29,7 @@ BURYING = declare("collect.burying", point="C13", doc="a segment is dead, uncomm
 
 # Each gives way after 0.1 s to those who delete; all bytes were written for it.
 _MOST_MOVES = 50
+_LOCK_DRIVES = "SELECT drives FROM segment WHERE id = %s FOR UPDATE"
 
 
 @dataclass(frozen=True, slots=True, kw_only=True)
@@ -118,20 +119,29 @@ def swap_encoded(
     drives: Sequence[int],
     cell_size: int,
     size: int,
-    records: Sequence[Record],
+    records: Sequence[Record] | None,
     grace_s: float,
+    stored_size: int | None = None,
 ) -> bool:
-    """The coded layout of [0, size), with these records, takes the place of the copies in `row`."""
+    """The coded layout of [0, size), with these records, takes the place of that in `row`.
+
+    `records` is None if every byte was verified. A compressed layout has a `stored_size`.
+    """
     with transaction.atomic():
+        # A layout that keeps its drives must not undo a drain or a repair that came in between.
+        if tuple(drives) == row.drives and statements.one(_LOCK_DRIVES, row.id) != list(drives):
+            return False
         swapped = statements.one(
-            "SELECT swap_encoded(%s, %s, %s, %s, %s, %s, %s::bigint[], make_interval(secs => %s))",
+            "SELECT swap_rewritten(%s, %s, %s, %s, %s, %s, %s, %s::bigint[],"
+            " make_interval(secs => %s))",
             row.id,
             row.epoch,
             epoch,
             list(drives),
             cell_size,
             size,
-            [position for position, _ in records],
+            stored_size,
+            None if records is None else [position for position, _ in records],
             grace_s,
         )
         SWAPPING.hit()

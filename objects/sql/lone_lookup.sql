@@ -18,15 +18,16 @@ CREATE OR REPLACE FUNCTION find_one(the_credential text, the_bucket text, the_ke
                CASE WHEN v.lock_hold OR num_nonnulls(
                    v.acl, v.owner_id, v.lock_mode, v.tiering, v.replication, v.encryption, v.hold_changed_at) > 0
                THEN version_extra(v) END,
-               nullif(array_to_json(ARRAY(
+               nullif(trim_locations(array_to_json(ARRAY(
                    SELECT (SELECT json_build_array(
                        s.id, s.layout, s.state, s.epoch, s.drives, s.size, s.cell_size, s.storage_policy,
                        e."offset", e.record_size, e.skip, e.length, s.confirmed, nullif(ARRAY(
                            SELECT x.index FROM segment_shard x
-                           WHERE x.segment_id = s.id AND x.epoch = s.epoch AND x.state <> 'moving'), '{}'))
+                           WHERE x.segment_id = s.id AND x.epoch = s.epoch AND x.state <> 'moving'), '{}'),
+                       coalesce(s.stored_size, -1))
                        FROM segment s WHERE s.id = e.segment_id)
                    FROM extent e WHERE e.version_id = v.id ORDER BY e.position LIMIT 65
-               ))::text, '[]')
+               ))::text), '[]')
         FROM version v WHERE v.bucket_id = b.id AND v.key = the_key ORDER BY v.rank LIMIT 1
     ) v ON true
 $$;

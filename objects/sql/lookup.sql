@@ -96,7 +96,7 @@ CREATE OR REPLACE FUNCTION %I(asked json) RETURNS TABLE (
                    coalesce(array_to_json(nullif(ARRAY(
                        SELECT x.index FROM segment_shard x
                        WHERE x.segment_id = s.id AND x.epoch = s.epoch AND x.state <> 'moving'
-                   ), '{}')), 'null'))
+                   ), '{}')), 'null'), s.stored_size)
                FROM extent e, LATERAL (SELECT * FROM segment WHERE id = e.segment_id OFFSET 0) s
                WHERE e.version_id = v.id ORDER BY e.position LIMIT 65
            ), '],['), '') || ']]' END
@@ -129,14 +129,21 @@ SELECT make_find('find_any', $$
 $$);
 DROP FUNCTION make_find(text, text);
 
+-- A location ends in its segment's stored size only if that is compressed; this drops the -1 of the others.
+-- A gateway of an earlier release thus reads those, and fails on a compressed one instead of misreading it.
+CREATE OR REPLACE FUNCTION trim_locations(locations text) RETURNS text LANGUAGE sql IMMUTABLE AS $$
+    SELECT replace(locations, ', -1]', ']')
+$$;
+
 -- Where the bytes of one version are now; for a reader whose location went stale.
 CREATE OR REPLACE FUNCTION locate(the_version uuid) RETURNS text LANGUAGE sql STABLE AS $$
-    SELECT json_agg(json_build_array(
+    SELECT trim_locations(json_agg(json_build_array(
         s.id, s.layout, s.state, s.epoch, s.drives, s.size, s.cell_size, s.storage_policy,
         e."offset", e.record_size, e.skip, e.length, s.confirmed,
         (SELECT array_agg(x.index) FROM segment_shard x
-         WHERE x.segment_id = s.id AND x.epoch = s.epoch AND x.state <> 'moving')
-    ) ORDER BY e.position)::text
+         WHERE x.segment_id = s.id AND x.epoch = s.epoch AND x.state <> 'moving'),
+        coalesce(s.stored_size, -1)
+    ) ORDER BY e.position)::text)
     FROM extent e, LATERAL (SELECT * FROM segment WHERE id = e.segment_id OFFSET 0) s
     WHERE e.version_id = the_version
 $$;

@@ -38,24 +38,33 @@ BEGIN
 END
 $$;
 
--- swap_encoded: the coded layout takes over, unless an extent came to name a record that was not among
+-- swap_rewritten: the coded layout takes over, unless an extent came to name a record that was not among
 -- those `coded` (their positions): nobody verified its bytes. False: nothing was changed.
-CREATE OR REPLACE FUNCTION swap_encoded(
+-- `coded` is NULL if every byte was verified.
+CREATE OR REPLACE FUNCTION swap_rewritten(
     the_id uuid, from_epoch integer, to_epoch integer, new_drives integer[],
-    the_cell_size integer, the_size bigint, coded bigint[], grace interval
+    the_cell_size integer, the_size bigint, the_stored_size bigint, coded bigint[], grace interval
 ) RETURNS boolean LANGUAGE plpgsql SET enable_seqscan = off AS $$
 BEGIN
     PERFORM 1 FROM segment WHERE id = the_id FOR UPDATE;
     -- A set operation costs the same whatever the planner thinks of their numbers.
     PERFORM 1 FROM (
         SELECT "offset" FROM extent WHERE segment_id = the_id EXCEPT SELECT unnest(coded)
-    ) AS missed LIMIT 1;
+    ) AS missed WHERE coded IS NOT NULL LIMIT 1;
     IF FOUND THEN
         RETURN false;
     END IF;
-    RETURN layout_swap(
-        the_id, from_epoch, to_epoch, new_drives, the_cell_size, the_size, grace);
+    RETURN layout_replace(
+        the_id, from_epoch, to_epoch, new_drives, the_cell_size, the_size, the_stored_size, grace);
 END
+$$;
+
+-- swap_encoded: the same without compression, for workers of an earlier release.
+CREATE OR REPLACE FUNCTION swap_encoded(
+    the_id uuid, from_epoch integer, to_epoch integer, new_drives integer[],
+    the_cell_size integer, the_size bigint, coded bigint[], grace interval
+) RETURNS boolean LANGUAGE sql AS $$
+    SELECT swap_rewritten(the_id, from_epoch, to_epoch, new_drives, the_cell_size, the_size, NULL, coded, grace)
 $$;
 
 -- named_bytes: the next `most` segments in their final layout behind `after` that have rested for a while, and how

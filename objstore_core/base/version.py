@@ -6,6 +6,7 @@ from typing import Any
 VERSION = "0.4.0"
 
 ACCESS_LEVELS = "access_levels"
+COMPRESSION = "compression"
 GROUP_RESERVATIONS = "group_reservations"
 IDENTITY_SOURCES = "identity_sources"
 SSH_KEYS = "ssh_keys"
@@ -23,6 +24,7 @@ FEATURES = (
     IDENTITY_SOURCES,
     SSH_KEYS,
     MIRROR_2,
+    COMPRESSION,
 )
 # Cells up to release 0.4.0 send and read these fields instead of the list.
 _RELEASED_FIELDS = {

@@ -95,6 +95,13 @@ COMPACT = Family(
     every_s=60,
     lease_s=60.0,
 )
+COMPRESS = Family(
+    name="compress",
+    does="Compresses stored segments, if compression is on.",
+    every_s=60,
+    lease_s=60.0,
+    slice_s=3.0,
+)
 ERASE = Family(
     name="erase",
     does="Rewrites segments that hold deleted bytes, so that those are erased in time.",

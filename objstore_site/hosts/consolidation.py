@@ -50,6 +50,10 @@ SELECT b.name, max(v.size) FROM version v JOIN bucket b ON b.id = v.bucket_id
  WHERE v.storage_policy <> %s AND EXISTS (SELECT FROM extent WHERE version_id = v.id)
  GROUP BY 1 ORDER BY 2
 """
+_GROWTH = f"""
+SELECT sum(greatest(0, size - {layouts.SHARD_BYTES} * cardinality(drives))) FROM segment
+ WHERE state = 'stored' AND stored_size IS NOT NULL AND storage_policy <> %s
+"""
 # A killed compaction would hold its target for long. A running one gives up when it sees this.
 _END_REWRITES = """
 UPDATE segment SET lease_until = now()
@@ -123,7 +127,13 @@ def _require_space(kept: Drive) -> None:
     """An object's old shards are freed only when all of it has been rewritten."""
     largest = max((size for _, size in statements.rows(_UNCONVERTED, _POLICY)), default=0)
     used = space.usage()
-    if largest > kept.free_bytes + used["garbage_bytes"] + used["trash_bytes"]:
+    available = kept.free_bytes + used["garbage_bytes"] + used["trash_bytes"]
+    if (growth := int(statements.one(_GROWTH, _POLICY) or 0)) and largest + growth > available:
+        raise InvalidRequest(
+            f"Compressed data is rewritten at its full size, which needs"
+            f" {size_text(largest + growth)} of free space."
+        )
+    if largest > available:
         raise InvalidRequest(
             f"The largest object needs {size_text(largest)} of free space while it is rewritten."
         )

@@ -35,7 +35,7 @@ _SHARED = (
 _NEVER_KEPT = (
     "home", "database.url", "database.hosts_file", "redis.url", "nodes.tls",
     "coding.default_policy", "cluster.access_key", "cluster.secret_key", "cluster.admin_password",
-    "logs.level", "console.debug", "proof.*",
+    "coding.compression", "logs.level", "console.debug", "proof.*",
 )  # fmt: skip
 
 

@@ -1053,7 +1053,7 @@ BEGIN
                           SELECT FROM segment_shard b
                            WHERE b.segment_id = hit.id AND b.epoch = hit.epoch
                              AND b.index = shard.at - 1 AND b.state IN ('missing', 'corrupt'))
-               ) - CASE WHEN hit.layout = 'coded'
+               ) - CASE WHEN hit.layout = 'coded' AND starts_with(hit.storage_policy, 'ec-')
                    THEN split_part(hit.storage_policy, '-', 2)::integer ELSE 1 END) AS spare
           FROM segment hit
          WHERE hit.id > after AND hit.id <= seen
@@ -1297,11 +1297,11 @@ BEGIN
 END
 $$;
 
--- layout_swap: the coded layout takes the place of the one the caller read, by compare-and-set. The
+-- layout_replace: the coded layout takes the place of the one the caller read, by compare-and-set. The
 -- replaced files stay readable for `grace`. False: nothing was changed, the work was in vain.
-CREATE OR REPLACE FUNCTION layout_swap(
+CREATE OR REPLACE FUNCTION layout_replace(
     the_id uuid, from_epoch integer, to_epoch integer, new_drives integer[],
-    the_cell_size integer, the_size bigint, grace interval
+    the_cell_size integer, the_size bigint, the_stored_size bigint, grace interval
 ) RETURNS boolean LANGUAGE plpgsql AS $$
 DECLARE
     old segment%ROWTYPE;
@@ -1316,12 +1316,20 @@ BEGIN
     PERFORM retire(the_id, old.epoch, old.drives, old.layout, grace);
     UPDATE segment SET
         layout = 'coded', state = 'stored', epoch = to_epoch, drives = new_drives,
-        cell_size = the_cell_size, size = the_size, confirmed = NULL, changed = now()
+        cell_size = the_cell_size, size = the_size, stored_size = the_stored_size, confirmed = NULL, changed = now()
     WHERE id = the_id;
     DELETE FROM segment_shard WHERE segment_id = the_id;
     PERFORM segment_queue_spread(the_id);
     RETURN true;
 END
+$$;
+
+-- layout_swap: the same without compression, for workers of an earlier release.
+CREATE OR REPLACE FUNCTION layout_swap(
+    the_id uuid, from_epoch integer, to_epoch integer, new_drives integer[],
+    the_cell_size integer, the_size bigint, grace interval
+) RETURNS boolean LANGUAGE sql AS $$
+    SELECT layout_replace(the_id, from_epoch, to_epoch, new_drives, the_cell_size, the_size, NULL, grace)
 $$;
 
 -- only_drive: an array of `width` with one drive in its place.
@@ -2825,7 +2833,7 @@ CREATE OR REPLACE FUNCTION %I(asked json) RETURNS TABLE (
                    coalesce(array_to_json(nullif(ARRAY(
                        SELECT x.index FROM segment_shard x
                        WHERE x.segment_id = s.id AND x.epoch = s.epoch AND x.state <> 'moving'
-                   ), '{}')), 'null'))
+                   ), '{}')), 'null'), s.stored_size)
                FROM extent e, LATERAL (SELECT * FROM segment WHERE id = e.segment_id OFFSET 0) s
                WHERE e.version_id = v.id ORDER BY e.position LIMIT 65
            ), '],['), '') || ']]' END
@@ -2858,14 +2866,21 @@ SELECT make_find('find_any', $$
 $$);
 DROP FUNCTION make_find(text, text);
 
+-- A location ends in its segment's stored size only if that is compressed; this drops the -1 of the others.
+-- A gateway of an earlier release thus reads those, and fails on a compressed one instead of misreading it.
+CREATE OR REPLACE FUNCTION trim_locations(locations text) RETURNS text LANGUAGE sql IMMUTABLE AS $$
+    SELECT replace(locations, ', -1]', ']')
+$$;
+
 -- Where the bytes of one version are now; for a reader whose location went stale.
 CREATE OR REPLACE FUNCTION locate(the_version uuid) RETURNS text LANGUAGE sql STABLE AS $$
-    SELECT json_agg(json_build_array(
+    SELECT trim_locations(json_agg(json_build_array(
         s.id, s.layout, s.state, s.epoch, s.drives, s.size, s.cell_size, s.storage_policy,
         e."offset", e.record_size, e.skip, e.length, s.confirmed,
         (SELECT array_agg(x.index) FROM segment_shard x
-         WHERE x.segment_id = s.id AND x.epoch = s.epoch AND x.state <> 'moving')
-    ) ORDER BY e.position)::text
+         WHERE x.segment_id = s.id AND x.epoch = s.epoch AND x.state <> 'moving'),
+        coalesce(s.stored_size, -1)
+    ) ORDER BY e.position)::text)
     FROM extent e, LATERAL (SELECT * FROM segment WHERE id = e.segment_id OFFSET 0) s
     WHERE e.version_id = the_version
 $$;
@@ -3151,24 +3166,33 @@ BEGIN
 END
 $$;
 
--- swap_encoded: the coded layout takes over, unless an extent came to name a record that was not among
+-- swap_rewritten: the coded layout takes over, unless an extent came to name a record that was not among
 -- those `coded` (their positions): nobody verified its bytes. False: nothing was changed.
-CREATE OR REPLACE FUNCTION swap_encoded(
+-- `coded` is NULL if every byte was verified.
+CREATE OR REPLACE FUNCTION swap_rewritten(
     the_id uuid, from_epoch integer, to_epoch integer, new_drives integer[],
-    the_cell_size integer, the_size bigint, coded bigint[], grace interval
+    the_cell_size integer, the_size bigint, the_stored_size bigint, coded bigint[], grace interval
 ) RETURNS boolean LANGUAGE plpgsql SET enable_seqscan = off AS $$
 BEGIN
     PERFORM 1 FROM segment WHERE id = the_id FOR UPDATE;
     -- A set operation costs the same whatever the planner thinks of their numbers.
     PERFORM 1 FROM (
         SELECT "offset" FROM extent WHERE segment_id = the_id EXCEPT SELECT unnest(coded)
-    ) AS missed LIMIT 1;
+    ) AS missed WHERE coded IS NOT NULL LIMIT 1;
     IF FOUND THEN
         RETURN false;
     END IF;
-    RETURN layout_swap(
-        the_id, from_epoch, to_epoch, new_drives, the_cell_size, the_size, grace);
+    RETURN layout_replace(
+        the_id, from_epoch, to_epoch, new_drives, the_cell_size, the_size, the_stored_size, grace);
 END
+$$;
+
+-- swap_encoded: the same without compression, for workers of an earlier release.
+CREATE OR REPLACE FUNCTION swap_encoded(
+    the_id uuid, from_epoch integer, to_epoch integer, new_drives integer[],
+    the_cell_size integer, the_size bigint, coded bigint[], grace interval
+) RETURNS boolean LANGUAGE sql AS $$
+    SELECT swap_rewritten(the_id, from_epoch, to_epoch, new_drives, the_cell_size, the_size, NULL, coded, grace)
 $$;
 
 -- named_bytes: the next `most` segments in their final layout behind `after` that have rested for a while, and how
@@ -4440,7 +4464,7 @@ CREATE OR REPLACE FUNCTION %I(asked json) RETURNS TABLE (
                    coalesce(array_to_json(nullif(ARRAY(
                        SELECT x.index FROM segment_shard x
                        WHERE x.segment_id = s.id AND x.epoch = s.epoch AND x.state <> 'moving'
-                   ), '{}')), 'null'))
+                   ), '{}')), 'null'), s.stored_size)
                FROM extent e, LATERAL (SELECT * FROM segment WHERE id = e.segment_id OFFSET 0) s
                WHERE e.version_id = v.id ORDER BY e.position LIMIT 65
            ), '],['), '') || ']]' END
@@ -4473,14 +4497,21 @@ SELECT make_find('find_any', $$
 $$);
 DROP FUNCTION make_find(text, text);
 
+-- A location ends in its segment's stored size only if that is compressed; this drops the -1 of the others.
+-- A gateway of an earlier release thus reads those, and fails on a compressed one instead of misreading it.
+CREATE OR REPLACE FUNCTION trim_locations(locations text) RETURNS text LANGUAGE sql IMMUTABLE AS $$
+    SELECT replace(locations, ', -1]', ']')
+$$;
+
 -- Where the bytes of one version are now; for a reader whose location went stale.
 CREATE OR REPLACE FUNCTION locate(the_version uuid) RETURNS text LANGUAGE sql STABLE AS $$
-    SELECT json_agg(json_build_array(
+    SELECT trim_locations(json_agg(json_build_array(
         s.id, s.layout, s.state, s.epoch, s.drives, s.size, s.cell_size, s.storage_policy,
         e."offset", e.record_size, e.skip, e.length, s.confirmed,
         (SELECT array_agg(x.index) FROM segment_shard x
-         WHERE x.segment_id = s.id AND x.epoch = s.epoch AND x.state <> 'moving')
-    ) ORDER BY e.position)::text
+         WHERE x.segment_id = s.id AND x.epoch = s.epoch AND x.state <> 'moving'),
+        coalesce(s.stored_size, -1)
+    ) ORDER BY e.position)::text)
     FROM extent e, LATERAL (SELECT * FROM segment WHERE id = e.segment_id OFFSET 0) s
     WHERE e.version_id = the_version
 $$;
@@ -5109,7 +5140,7 @@ BEGIN
                           SELECT FROM segment_shard b
                            WHERE b.segment_id = hit.id AND b.epoch = hit.epoch
                              AND b.index = shard.at - 1 AND b.state IN ('missing', 'corrupt'))
-               ) - CASE WHEN hit.layout = 'coded'
+               ) - CASE WHEN hit.layout = 'coded' AND starts_with(hit.storage_policy, 'ec-')
                    THEN split_part(hit.storage_policy, '-', 2)::integer ELSE 1 END) AS spare
           FROM segment hit
          WHERE hit.id > after AND hit.id <= seen
@@ -5198,6 +5229,11 @@ CREATE TABLE "drive_coverage" ("drive_id" integer NOT NULL PRIMARY KEY, "state" 
 
 -- migration storage_nodes.0018_newer_rules
 ALTER TABLE "drive_coverage" ADD COLUMN "has_newer_rules" boolean NULL;
+
+-- migration storage_nodes.0019_compression
+CREATE TABLE "compression" ("id" smallint NOT NULL PRIMARY KEY, "enabled" boolean NOT NULL, CONSTRAINT "compression_one_row" CHECK ("id" = 1));
+ALTER TABLE "segment" ADD COLUMN "stored_size" bigint NULL;
+ALTER TABLE "segment" ADD COLUMN "is_incompressible" boolean DEFAULT false NOT NULL;
 
 -- migration tenants.0009_key_names
 ALTER TABLE "access_key" ADD COLUMN "name" text DEFAULT '' NOT NULL;

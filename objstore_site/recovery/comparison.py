@@ -32,7 +32,8 @@ _WITH_TOO_FEW_SHARDS = """
 SELECT FROM segment s JOIN segment_shard b ON (b.segment_id, b.epoch) = (s.id, s.epoch)
  WHERE b.state = 'missing' AND b.drive_id IS NOT NULL GROUP BY s.id
 HAVING cardinality(s.drives) - count(*) < CASE
-       WHEN s.layout = 'coded' THEN split_part(s.storage_policy, '-', 2)::integer ELSE 1 END
+       WHEN s.layout = 'coded' AND starts_with(s.storage_policy, 'ec-')
+       THEN split_part(s.storage_policy, '-', 2)::integer ELSE 1 END
 """
 
 

@@ -21,7 +21,8 @@ _COUNT = """
     SELECT count(*) FILTER (WHERE readable < due), count(*) FILTER (WHERE is_silent),
            count(*) FILTER (WHERE readable < needed), min(readable - needed)
       FROM (SELECT cardinality(s.drives) AS due,
-                   CASE WHEN s.layout = 'coded' THEN split_part(s.storage_policy, '-', 2)::integer
+                   CASE WHEN s.layout = 'coded' AND starts_with(s.storage_policy, 'ec-')
+                        THEN split_part(s.storage_policy, '-', 2)::integer
                         WHEN %(on)s::integer IS NOT NULL AND s.size > ANY (s.confirmed)
                         THEN greatest(1, cardinality(s.drives) - 1)
                         ELSE 1 END AS needed,

@@ -83,6 +83,8 @@ def space_line(space: dict[str, Any]) -> str:
     """What takes the space on the drives."""
     uses = ("live", "staged", "garbage", "trash")
     sizes = ", ".join(f"{size_text(space[f'{use}_bytes'])} {use}" for use in uses)
+    if saved := space.get("saved_bytes"):
+        sizes += f"; compression saves {size_text(saved)}"
     return f"On the drives{' (estimated)' if space['estimated'] else ''}: {sizes}."
 
 

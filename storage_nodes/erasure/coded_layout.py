@@ -19,8 +19,9 @@ class CodedLayout:
     epoch: int
     policy: StoragePolicy
     cell_size: int
-    size: int
+    size: int  # of the stored bytes
     drives: Sequence[int]
+    unpacked_size: int = 0  # of the content if that is compressed
 
     def name(self, index: int) -> ShardName:
         return ShardName(self.segment, self.epoch, index)
@@ -37,4 +38,5 @@ class CodedLayout:
             needed=self.policy.needed,
             parity=self.policy.parity,
             cell_size=self.cell_size,
+            unpacked_size=self.unpacked_size,
         )

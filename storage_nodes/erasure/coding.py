@@ -51,6 +51,8 @@ def coder(needed: int, parity: int) -> Coder:
 
 @lru_cache(maxsize=64)
 def _coder(needed: int, parity: int, fast_path: bool) -> Coder:
+    if needed == 1:
+        return CopyCoder(parity)
     reference = PyeclibCoder(needed, parity)
     if not fast_path:
         return reference
@@ -59,6 +61,23 @@ def _coder(needed: int, parity: int, fast_path: bool) -> Coder:
     except Unavailable:
         return reference
     return fast if _agree(fast, reference) else reference
+
+
+class CopyCoder:
+    """For compressed segments of a replicated policy: every cell is a copy of the first."""
+
+    needed = 1
+
+    def __init__(self, parity: int) -> None:
+        self.parity = parity
+
+    def encode(self, cells: Sequence[Buffer], out: Sequence[bytearray | memoryview]) -> None:
+        for target in out:
+            target[:] = cells[0]
+
+    def restore(self, have: Mapping[int, Buffer], want: Sequence[int]) -> dict[int, bytes]:
+        [source] = _chosen(have, 1, self.parity)
+        return dict.fromkeys(want, bytes(have[source]))
 
 
 class PyeclibCoder:

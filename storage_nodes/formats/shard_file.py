@@ -28,9 +28,11 @@ TRAILER_SIZE = 64
 MAGIC = b"OBJSHARD"
 END_MAGIC = b"OBJSHEND"
 MAJOR, MINOR = 1, 0
-KNOWN_FEATURES = 0
+# The required feature of version 1.1. Other shards are still written as 1.0.
+COMPRESSED, _COMPRESSED_MINOR = 1, 1
+KNOWN_FEATURES = COMPRESSED
 
-_HEADER = struct.Struct("<8sHHIQ16s16sIBBBBHBBII")
+_HEADER = struct.Struct("<8sHHIQ16s16sIBBBBHBBIIQ")
 _SALT = struct.Struct("<16sIH")
 _TRAILER = struct.Struct("<8sIIQQ16s8xI")
 _CRC = struct.Struct("<I")
@@ -51,6 +53,7 @@ class ShardHeader:
     needed: int
     parity: int
     cell_size: int  # 0 for a replicated one
+    unpacked_size: int = 0  # of the segment's content if that is compressed
 
     @classmethod
     def of_copy(cls, cluster: UUID, name: ShardName, copies: int) -> "ShardHeader":
@@ -69,21 +72,22 @@ class ShardHeader:
         head = _HEADER.pack(
             MAGIC,
             MAJOR,
-            MINOR,
+            _COMPRESSED_MINOR if self.unpacked_size else MINOR,
             HEADER_SIZE,
-            0,
+            COMPRESSED if self.unpacked_size else 0,
             self.cluster.bytes,
             self.name.segment.bytes,
             self.name.epoch,
             _LAYOUT_IDS[self.layout],
             self.needed,
             self.parity,
-            CODE_ID if self.layout == "coded" else 0,
+            CODE_ID if self.layout == "coded" and self.needed > 1 else 0,
             self.name.index,
             1,
             1,
             self.cell_size,
             BLOCK,
+            self.unpacked_size,
         )
         body = head.ljust(_CRC_AT, b"\0")
         return body + _CRC.pack(crc32c(body))
@@ -97,12 +101,12 @@ def parse_header(block: Buffer) -> ShardHeader:
     (_, major, _, length, features, cluster, segment, epoch, layout, needed, parity, code) = (
         _HEADER.unpack_from(block)[:12]
     )
-    index, checksum, digest, cell_size, block_size = _HEADER.unpack_from(block)[12:]
+    index, checksum, digest, cell_size, block_size, unpacked_size = _HEADER.unpack_from(block)[12:]
     if major != MAJOR or length != HEADER_SIZE or features & ~KNOWN_FEATURES:
         raise BadFormat("The shard file is of a newer format.", major=major, features=features)
     if _CRC.unpack_from(block, _CRC_AT)[0] != crc32c(block[:_CRC_AT]):
         raise ShardCorrupt("The shard file's header failed verification.")
-    known_code = CODE_ID if layout == _LAYOUT_IDS["coded"] else 0
+    known_code = CODE_ID if layout == _LAYOUT_IDS["coded"] and needed > 1 else 0
     if layout not in _LAYOUTS or (code, checksum, digest, block_size) != (known_code, 1, 1, BLOCK):
         raise BadFormat("The shard file uses an unsupported algorithm.")
     return ShardHeader(
@@ -112,6 +116,7 @@ def parse_header(block: Buffer) -> ShardHeader:
         needed=needed,
         parity=parity,
         cell_size=cell_size,
+        unpacked_size=unpacked_size if features & COMPRESSED else 0,
     )
 
 

@@ -62,6 +62,7 @@ TABLES = (
     Table("audit", "audit"),
     Table("default_policy"),
     Table("cluster_setting"),
+    Table("compression"),
     Table("backup_settings"),
     Table("daily_traffic", ignore=("requests", "bytes_in", "bytes_out")),
     Table("job_family", ignore=("last_slot", "changed")),
@@ -140,7 +141,9 @@ TABLES = (
     Table("replication_resync"),
     Table("replication_tombstone"),
     Table("object_rename"),
-    Table("segment", "segment", ignore=("lease_until", "changed", "sealed_at")),
+    Table(
+        "segment", "segment", ignore=("lease_until", "changed", "sealed_at", "is_incompressible")
+    ),
     Table("version", None),
     Table("upload", None),
     Table("part", None),

@@ -4,6 +4,7 @@ Here: the bytes in memory, for work that moves them. Not here: reads for clients
 `stream`), shards put back (`rebuild`).
 """
 
+import asyncio
 from collections.abc import Mapping
 
 from storage_nodes.erasure.coded_layout import CodedLayout
@@ -36,6 +37,10 @@ async def read(
         await sources.close()
         bad.update(sources.bad)
     del space[coded.size :]
+    if coded.unpacked_size:
+        from storage_nodes.formats import frames  # noqa: PLC0415  loads zstd
+
+        return await asyncio.to_thread(frames.unpack, space, coded.segment)
     return space
 
 

@@ -87,6 +87,8 @@ def _cells(space: Buffer, striping: Striping) -> list[list[Buffer]]:
 
 
 def _parity(cells: list[list[Buffer]], code: Coder) -> list[list[Buffer]]:
+    if code.needed == 1:
+        return [data * code.parity for data in cells]  # copies need no memory of their own
     stripes: list[list[Buffer]] = []
     for data in cells:
         out = [bytearray(len(data[0])) for _ in range(code.parity)]

@@ -15,6 +15,7 @@ from uuid import UUID
 from objstore_core.base.config import config
 from objstore_core.base.observability import metrics
 from objstore_core.django_helpers import statements
+from storage_nodes.erasure.coded_layout import CodedLayout
 from storage_nodes.policy import StoragePolicy, policy
 
 # Longer than any attempt lives: the broker's workers end a task after 7,000 s at most.
@@ -36,6 +37,7 @@ class SegmentRow:
     confirmed: tuple[int, ...] | None
     sealed_at: datetime | None
     successor: UUID | None
+    stored_size: int | None = None  # of a compressed one
 
     @property
     def rules(self) -> StoragePolicy:
@@ -45,7 +47,20 @@ class SegmentRow:
     @property
     def shard_bytes(self) -> int:
         """The approximate size of each shard or copy."""
-        return self.size // self.rules.needed
+        return (self.stored_size or self.size) // self.rules.needed
+
+    def coded_layout(self, cluster: UUID) -> CodedLayout:
+        """The shards of a segment whose layout is `coded`."""
+        return CodedLayout(
+            cluster=cluster,
+            segment=self.id,
+            epoch=self.epoch,
+            policy=policy(self.policy),
+            cell_size=self.cell_size or 0,
+            size=self.stored_size or self.size,
+            drives=self.drives,
+            unpacked_size=self.size if self.stored_size else 0,
+        )
 
     def is_where(self, other: "SegmentRow") -> bool:
         """Is that the same layout on the same drives?"""
@@ -54,14 +69,18 @@ class SegmentRow:
 
 # SQL over `segment`: those that can be verified and moved, and `needed` of their present layout.
 AT_REST = "state IN ('sealed', 'stored')"
-NEEDED = "CASE WHEN layout = 'coded' THEN split_part(storage_policy, '-', 2)::integer ELSE 1 END"
+NEEDED = """CASE WHEN layout = 'coded' AND starts_with(storage_policy, 'ec-')
+    THEN split_part(storage_policy, '-', 2)::integer ELSE 1 END"""
+SHARD_BYTES = f"(coalesce(stored_size, size) / {NEEDED})"
+# Those that do not wait for `encode`.
+FINAL = "(state = 'stored' OR (state = 'sealed' AND starts_with(storage_policy, 'rep-')))"
 # Those at rest, and open packs that hold acknowledged data.
 HOLDS_DATA = f"""({AT_REST}
     OR state = 'open' AND EXISTS (SELECT FROM extent WHERE segment_id = segment.id))"""
 
 _COLUMNS = (
     "id, storage_policy, layout, state, epoch, size, drives, cell_size, confirmed, sealed_at,"
-    " successor"
+    " successor, stored_size"
 )
 
 
@@ -174,14 +193,15 @@ def open_target(
     drives: Sequence[int],
     cell_size: int | None,
     size: int,
+    stored_size: int | None = None,
 ) -> None:
     """A segment that others are gathered into, replicated if it has no `cell_size`; dead by itself
     if nobody finishes it.
     """
     statements.rows(
         "INSERT INTO segment (id, storage_policy, layout, state, epoch, owner, lease_until, drives,"
-        " cell_size, size, confirmed) VALUES (%s, %s, %s, 'writing', 1, %s,"
-        " clock_timestamp() + make_interval(secs => %s), %s, %s, %s, %s) RETURNING id",
+        " cell_size, size, stored_size, confirmed) VALUES (%s, %s, %s, 'writing', 1, %s,"
+        " clock_timestamp() + make_interval(secs => %s), %s, %s, %s, %s, %s) RETURNING id",
         segment_id,
         policy,
         "coded" if cell_size else "replicated",
@@ -190,6 +210,7 @@ def open_target(
         list(drives),
         cell_size,
         size,
+        stored_size,
         None if cell_size else [size] * len(drives),
     )
 
@@ -202,6 +223,11 @@ def give_up_target(segment_id: UUID, owner: str) -> None:
         segment_id,
         owner,
     )
+
+
+def mark_incompressible(segment_id: UUID) -> None:
+    """Compression would save too little, and is not tried on this segment again."""
+    statements.changed("UPDATE segment SET is_incompressible = true WHERE id = %s", segment_id)
 
 
 def known_damage(row: SegmentRow) -> dict[int, str]:
@@ -353,4 +379,5 @@ def _segment(row: tuple[Any, ...]) -> SegmentRow:
         confirmed=None if row[8] is None else tuple(row[8]),
         sealed_at=row[9],
         successor=row[10],
+        stored_size=row[11],
     )

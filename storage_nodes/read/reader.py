@@ -11,9 +11,11 @@ NotEnoughShards, never wrong bytes.
 import asyncio
 from collections.abc import Awaitable, Callable, Sequence
 from dataclasses import replace
+from functools import cached_property, partial
 from time import perf_counter
+from typing import TYPE_CHECKING
 
-from objstore_core.base.errors import ShardCorrupt, StaleEpoch, StoreError
+from objstore_core.base.errors import NotEnoughShards, ShardCorrupt, StaleEpoch, StoreError
 from objstore_core.base.io.threads import Hands
 from objstore_core.base.observability import metrics
 from storage_nodes.erasure.striping import BLOCK
@@ -27,6 +29,10 @@ from storage_nodes.read.race import Pace
 from storage_nodes.read.remote import RemoteReads, is_remote
 from storage_nodes.read.shard_reads import OpenShard, ShardReads
 from storage_nodes.read.window import Rows, Window, striping_of
+from storage_nodes.stores.base import Buffer
+
+if TYPE_CHECKING:
+    from storage_nodes.read.compressed import CompressedReads
 
 # Up to this many bytes are copied out of the page cache without a thread: the hop is dearer.
 INLINE_BYTES = 1 << 20
@@ -81,7 +87,10 @@ class Reader:
     def _found_now(self, located: Located, start: int, stop: int) -> bytes | None:
         size = located.record_size
         if size is None:
-            return self._raw_now(located, located.offset + start, located.offset + stop)
+            first, last = located.offset + start, located.offset + stop
+            if located.stored_size:
+                return self._compressed.content_now(located, first, last, self._raw_now)
+            return self._raw_now(located, first, last)
         if size > BLOCK and located.layout != "coded":
             copy = self.open_copy(located)
             piece = None if copy is None else page_cache.read(located, [copy], start, stop)
@@ -110,6 +119,26 @@ class Reader:
         if not records.verify_blocks(payload, low // BLOCK, table, position):
             return None
         return payload if last - first == len(payload) else payload[first - low : last - low]
+
+    @cached_property
+    def _compressed(self) -> "CompressedReads":
+        from storage_nodes.read.compressed import CompressedReads  # noqa: PLC0415  loads zstd
+
+        return CompressedReads()
+
+    async def read_compressed(self, located: Located, start: int, stop: int) -> Buffer | None:
+        """From the page cache or healthy drives of other hosts; None if they do not suffice."""
+        try:
+            return await self._compressed.read(located, start, stop, partial(self._stored, located))
+        except (StoreError, OSError):
+            return None
+
+    async def _stored(self, located: Located, first: int, last: int) -> Buffer:
+        read_now = self._raw_now if located.record_size is None else self._cells_now
+        found = read_now(located, first, last) or await self.remote.stored(located, first, last)
+        if found is None:
+            raise NotEnoughShards(segment=located.segment_id)
+        return found
 
     def open_copy(self, located: Located) -> OpenShard | None:
         """A copy of a replicated segment that is open already, and on this host."""
@@ -166,6 +195,7 @@ class Reader:
             drives=fresh.drives,
             size=fresh.size,
             cell_size=fresh.cell_size,
+            stored_size=fresh.stored_size,
         )
         return await self._through(self._window(moved, is_fresh=True), start, stop)
 
@@ -188,6 +218,8 @@ class Reader:
 
     def _space_now(self, located: Located, first: int, last: int) -> bytes | None:
         """[first, last) of the segment's address space, not verified."""
+        if located.stored_size:
+            return self._compressed.content_now(located, first, last, self._cells_now)
         if located.layout == "coded":
             return self._cells_now(located, first, last)
         drives = located.drives
@@ -234,7 +266,8 @@ class Reader:
         return await asyncio.shield(task)
 
     async def _fetch(self, located: Located, start: int, stop: int) -> bytes:
-        found = await self.remote.read(located, start, stop)
+        read = self.read_compressed if located.stored_size else self.remote.read
+        found = await read(located, start, stop)
         return await self.read_thoroughly(located, start, stop) if found is None else bytes(found)
 
     def _was_read(self, key: _ReadKey, task: "asyncio.Task[bytes]") -> None:
@@ -247,6 +280,8 @@ class Reader:
 
     async def _through(self, window: Window, start: int, stop: int) -> bytes:
         located = window.located
+        if located.stored_size:
+            return bytes(await self._compressed.read(located, start, stop, window.coded))
         size = located.record_size
         if size is None:
             return await window.coded(located.offset + start, located.offset + stop)

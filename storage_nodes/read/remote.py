@@ -74,6 +74,17 @@ class RemoteReads:
         except (_Unavailable, StoreError, OSError):
             return None
 
+    async def stored(self, located: Located, first: int, last: int) -> memoryview | None:
+        """Stored bytes of a compressed segment. The caller verifies a record after unpacking."""
+        try:
+            if located.record_size is None:
+                return await self._stripes(located, first, last)
+            content = memoryview(unfilled(last - first))
+            await self._fill(self._locate(located, first, content), len(content))
+        except (_Unavailable, StoreError, OSError):
+            return None
+        return content
+
     async def _stripes(self, located: Located, first: int, last: int) -> memoryview:
         striping = striping_of(located)
         content = rest = memoryview(unfilled(last - first))

@@ -191,6 +191,9 @@ class Stream:
         if self._span and self.window > WINDOW and (ahead := self._span.cut(located, start, stop)):
             return ahead
         self._span = None
+        if located.stored_size:
+            self.is_remote = False  # it reads no spans
+            return await self._reader.read_compressed(located, start, stop)
         if located.record_size is not None:
             copy = None if located.layout == "coded" else self._reader.open_copy(located)
             if copy is not None and (piece := page_cache.read(located, [copy], start, stop)):

@@ -43,7 +43,8 @@ class Rows(Protocol):
 
 def striping_of(located: Located) -> Striping:
     assert located.cell_size is not None
-    return Striping(located.size, policy(located.policy).needed, located.cell_size)
+    size = located.stored_size or located.size
+    return Striping(size, policy(located.policy).needed, located.cell_size)
 
 
 class Window:
@@ -87,7 +88,7 @@ class Window:
         return next(iter(answers.values()))
 
     async def coded(self, start: int, stop: int) -> bytes:
-        """[start, stop) of a coded segment."""
+        """[start, stop) of a coded segment's stored bytes."""
         striping = striping_of(self.located)
         pieces = [
             (index, offset, length, *striping.blocks(offset, length))

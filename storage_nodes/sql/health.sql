@@ -63,7 +63,7 @@ BEGIN
                           SELECT FROM segment_shard b
                            WHERE b.segment_id = hit.id AND b.epoch = hit.epoch
                              AND b.index = shard.at - 1 AND b.state IN ('missing', 'corrupt'))
-               ) - CASE WHEN hit.layout = 'coded'
+               ) - CASE WHEN hit.layout = 'coded' AND starts_with(hit.storage_policy, 'ec-')
                    THEN split_part(hit.storage_policy, '-', 2)::integer ELSE 1 END) AS spare
           FROM segment hit
          WHERE hit.id > after AND hit.id <= seen

@@ -45,11 +45,11 @@ BEGIN
 END
 $$;
 
--- layout_swap: the coded layout takes the place of the one the caller read, by compare-and-set. The
+-- layout_replace: the coded layout takes the place of the one the caller read, by compare-and-set. The
 -- replaced files stay readable for `grace`. False: nothing was changed, the work was in vain.
-CREATE OR REPLACE FUNCTION layout_swap(
+CREATE OR REPLACE FUNCTION layout_replace(
     the_id uuid, from_epoch integer, to_epoch integer, new_drives integer[],
-    the_cell_size integer, the_size bigint, grace interval
+    the_cell_size integer, the_size bigint, the_stored_size bigint, grace interval
 ) RETURNS boolean LANGUAGE plpgsql AS $$
 DECLARE
     old segment%ROWTYPE;
@@ -64,12 +64,20 @@ BEGIN
     PERFORM retire(the_id, old.epoch, old.drives, old.layout, grace);
     UPDATE segment SET
         layout = 'coded', state = 'stored', epoch = to_epoch, drives = new_drives,
-        cell_size = the_cell_size, size = the_size, confirmed = NULL, changed = now()
+        cell_size = the_cell_size, size = the_size, stored_size = the_stored_size, confirmed = NULL, changed = now()
     WHERE id = the_id;
     DELETE FROM segment_shard WHERE segment_id = the_id;
     PERFORM segment_queue_spread(the_id);
     RETURN true;
 END
+$$;
+
+-- layout_swap: the same without compression, for workers of an earlier release.
+CREATE OR REPLACE FUNCTION layout_swap(
+    the_id uuid, from_epoch integer, to_epoch integer, new_drives integer[],
+    the_cell_size integer, the_size bigint, grace interval
+) RETURNS boolean LANGUAGE sql AS $$
+    SELECT layout_replace(the_id, from_epoch, to_epoch, new_drives, the_cell_size, the_size, NULL, grace)
 $$;
 
 -- only_drive: an array of `width` with one drive in its place.

@@ -7,7 +7,7 @@ DECLARE
 BEGIN
     SELECT s.drives, s.state, s.storage_policy,
            coalesce(nullif(split_part(s.storage_policy, '@', 2), ''), 'default') AS group_name,
-           CASE WHEN s.layout = 'coded'
+           CASE WHEN s.layout = 'coded' AND starts_with(s.storage_policy, 'ec-')
                THEN split_part(split_part(s.storage_policy, '@', 1), '-', 3)::integer ELSE 1 END AS cap
       INTO it FROM segment s WHERE s.id = the_id;
     -- Copies that wait to be erasure-coded are placed anew by that.

@@ -31,7 +31,10 @@ class Verifier:
             raise NodeUnreachable("The drive timed out recently.")
         if address not in self._nodes:
             self._nodes[address] = HttpNode(address, secret=self._secret, timeout_s=self._timeout_s)
-        store, body = HttpShardStore(drive, self._nodes[address]), orjson.dumps(expected)
+        fields = dict(vars(expected))
+        if not expected.unpacked_size:
+            del fields["unpacked_size"]  # a node of an earlier release would refuse it
+        store, body = HttpShardStore(drive, self._nodes[address]), orjson.dumps(fields)
         try:
             answer = await store.ask("POST", f"shards/{name}/verify", "verify", name, None, body)
         except NodeUnreachable as error:

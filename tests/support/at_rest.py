@@ -82,8 +82,9 @@ class Segment:
 
 
 EXTENTS = """
-    SELECT '/' || b.name || '/' || v.key, s.id, s.layout, s.epoch, s.drives, s.size, s.cell_size,
-           s.storage_policy, e."offset", e.record_size, e.length
+    SELECT '/' || b.name || '/' || v.key, s.id, s.layout, s.epoch, s.drives,
+           coalesce(s.stored_size, s.size), s.cell_size, s.storage_policy,
+           s.stored_size, e."offset", e.record_size, e.length
       FROM version v JOIN bucket b ON b.id = v.bucket_id JOIN extent e ON e.version_id = v.id
       JOIN segment s ON s.id = e.segment_id ORDER BY 1, e.position
 """
@@ -92,8 +93,11 @@ EXTENTS = """
 def segments_of(paths: Collection[str], rows: Sequence[tuple[Any, ...]]) -> list[Segment]:
     """The segments these objects lie in, in their order, from the rows of `EXTENTS`."""
     found: dict[UUID, Segment] = {}
-    for path, segment, *row, offset, record_size, length in rows:
+    for path, segment, *row, stored_size, offset, record_size, length in rows:
         if path in paths:
             known = found.setdefault(segment, Segment(segment, *row, []))
-            known.extents.append(Extent(offset, record_size, length))
+            if stored_size:  # reading every object takes the index and all frames
+                known.extents = [Extent(0, None, stored_size)]
+            else:
+                known.extents.append(Extent(offset, record_size, length))
     return list(found.values())

@@ -33,7 +33,7 @@ WITHIN_S = 600.0
 JOURNAL_LAG_NS = 5 * 10**9
 TRICKLE = "trickle"
 # Scheduled families come round at once, so that a campaign need not wait for them.
-EVERY_S = {"collect": 3, "compact": 2, "seal": 1, "sweep_uploads": 1, "usage": 5}
+EVERY_S = {"collect": 3, "compact": 2, "compress": 2, "seal": 1, "sweep_uploads": 1, "usage": 5}
 # A segment held open by somebody alive, who renews its lease of 5 s long before.
 HELD_OPEN = "SELECT 1 FROM segment WHERE state = 'open' AND lease_until > now() + interval '3 s'"
 MIX = Mix(

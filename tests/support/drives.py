@@ -157,8 +157,12 @@ class SealedPack:
         *,
         seed: int = 1,
         policy: str = "ec-6-3",
+        is_text: bool = False,
     ) -> None:
-        made = packed(CLUSTER, random_payloads(lengths, seed))
+        payloads = random_payloads(lengths, seed)
+        if is_text:
+            payloads = [(one, body.hex().encode()[: len(body)]) for one, body in payloads]
+        made = packed(CLUSTER, payloads)
         self.id = made.segment
         self.payloads = {one.version: one.payload for one in made.records}
         self.drives = made.copies.drives

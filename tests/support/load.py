@@ -20,6 +20,7 @@ from collections.abc import Iterable, Mapping
 from dataclasses import dataclass, field
 
 from benchmarks.client import Access, Answer, Connection, Fault, Signer
+from tests.support import compressible
 from tests.support.judgement import UNREADABLE
 from tests.support.ledger import ABSENT, Ledger, Outcome
 
@@ -57,6 +58,9 @@ class Mix:
 
 def content(seed: int, number: int, size: int) -> bytes:
     """The body of operation `number`: unlike any other, and the same whenever it is made again."""
+    if compressible.IS_ON:  # a repeated block would hide a frame that is read from the wrong place
+        filling = compressible.text(random.Random(f"{seed}:{number}"), size)
+        return (f"{number:016x}".encode() + filling)[:size]
     block = hashlib.sha256(f"{seed}:{number}".encode()).digest()
     return (f"{number:016x}".encode() + block * (size // len(block) + 1))[:size]
 

@@ -32,7 +32,7 @@ from benchmarks.client import Access
 from benchmarks.home import database_url
 from benchmarks.streams import client_context
 from objstore_site.local.home import Home
-from tests.support import session
+from tests.support import compressible, session
 from tests.support.directories import store_directory
 from tests.support.repository import REPOSITORY
 
@@ -283,6 +283,7 @@ class LocalStore:
             "OBJSTORE_CONSOLE_PORT": str(console),
             "OBJSTORE_METRICS_PORT": str(metrics),
             "OBJSTORE_NODE_PORT": str(nodes),
+            **compressible.SETTINGS,
             **self._settings,
         }
 

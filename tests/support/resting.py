@@ -18,6 +18,7 @@ from uuid import UUID
 from benchmarks.client import Signer, once
 from storage_nodes.formats.shard_file import HEADER_SIZE
 from storage_nodes.formats.shard_name import ShardName
+from tests.support import compressible
 from tests.support.at_rest import EXTENTS, Segment, segments_of
 from tests.support.local_store import LocalStore, wait_for
 
@@ -37,10 +38,14 @@ class Resting:
         self.chance = random.Random(seed)
         self.folders = {drive: Path(path) for drive, path in self.sql("SELECT id, path FROM drive")}
         self._signer = Signer(store.access)
+        if compressible.IS_ON:
+            self._pause("compress", True)  # it would replace the files that a test is watching
 
     def put(self, bucket: str, sizes: Sequence[int], storage_policy: str = "ec-6-3") -> None:
         """Objects of these sizes in a new bucket of that policy."""
-        paths = {f"/{bucket}/{n}": self.chance.randbytes(size) for n, size in enumerate(sizes)}
+        paths = {
+            f"/{bucket}/{n}": compressible.body(self.chance, size) for n, size in enumerate(sizes)
+        }
         asyncio.run(self._put_all(bucket, storage_policy, paths))
         self.bodies.update(paths)
 
@@ -69,12 +74,22 @@ class Resting:
 
         wait_for(are_at_rest, f"segments to be {state}", within_s=WITHIN_S, tail=self.tail)
         wait_for(self._is_mended, "every shard to be written", within_s=WITHIN_S, tail=self.tail)
+        if compressible.IS_ON:
+            self._compress()
         self.segments = self._look()
         self.before = {
             (segment.id, index): self.path(segment, index).read_bytes()
             for segment in self.segments
             for index in range(len(segment.drives))
         }
+
+    def _compress(self) -> None:
+        ids = [segment.id for segment in self.segments]
+        self.sql("UPDATE segment SET changed = now() - interval '2 min' WHERE id = ANY (%s)", ids)
+        self._pause("compress", False)
+        self.store.manage("jobs", "run", "compress", "--wait")
+        self._pause("compress", True)
+        assert self.sql("SELECT 1 FROM segment WHERE stored_size > 0 AND id = ANY (%s)", ids)
 
     def read_all(self) -> list[str]:
         """GET everything; the paths whose answer was not exactly what was written."""

@@ -23,7 +23,6 @@ from storage_nodes.formats.shard_name import ShardName
 from storage_nodes.maintenance import layouts, rebuild, retired
 from storage_nodes.maintenance.copies import Copies
 from storage_nodes.maintenance.layouts import SegmentRow
-from storage_nodes.policy import policy
 from storage_nodes.stores.base import ShardStore
 from workers.helpers.named import copies_of
 from workers.helpers.storage import Storage, run
@@ -38,15 +37,7 @@ def layout_of(row: SegmentRow, here: Storage) -> CodedLayout | Copies:
     if row.layout != "coded":
         named = copies_of(row)
         return replace(named, size=max(named.size, row.size))
-    return CodedLayout(
-        cluster=here.cluster,
-        segment=row.id,
-        epoch=row.epoch,
-        policy=policy(row.policy),
-        cell_size=row.cell_size or 0,
-        size=row.size,
-        drives=row.drives,
-    )
+    return row.coded_layout(here.cluster)
 
 
 async def is_whole(shards: CodedLayout | Copies, index: int, store: ShardStore) -> bool:

@@ -15,6 +15,7 @@ from uuid import UUID
 from objects.maintenance import rewrite
 from objstore_core.base.config import config
 from objstore_core.base.failpoints import declare
+from storage_nodes.cluster import compression
 from storage_nodes.cluster.placement import place
 from storage_nodes.erasure.coded_layout import CodedLayout
 from storage_nodes.formats.shard_file import ShardHeader
@@ -45,6 +46,16 @@ def full_drives_for(segment_id: UUID, wanted: StoragePolicy, here: Storage) -> l
     return place(here.for_journal(), wanted, segment_id)
 
 
+def compressed(
+    segment_id: UUID, content: bytearray, wanted: StoragePolicy, objects: int
+) -> bytearray | None:
+    """The stored bytes that replace `content`, which is emptied; None if they save too little."""
+    from storage_nodes.maintenance import compressor  # noqa: PLC0415  loads zstd
+
+    cell_size = config().coding.cell_size
+    return compressor.compress(segment_id, content, wanted.needed, cell_size, objects)
+
+
 def move(
     gathering: Gathering,
     sources: Sequence[SegmentRow],
@@ -58,11 +69,22 @@ def move(
     them is not what was read any more, and nothing has changed.
     """
     target, owner = gathering.target, f"job {context.job_id}"
-    cell_size = config().coding.cell_size if wanted.layout == "coded" else None
-    size = len(gathering.content)
+    size, stored = len(gathering.content), None
+    # Also with compression off: a compaction that unpacked its sources could fill the drives.
+    if is_tried := any(row.stored_size for row in sources) or compression.is_enabled():
+        stored = compressed(target, gathering.content, wanted, len(gathering.moved.after))
+    cell_size = config().coding.cell_size if stored or wanted.layout == "coded" else None
     layouts.open_target(
-        target, wanted.name, owner=owner, drives=drives, cell_size=cell_size, size=size
+        target,
+        wanted.name,
+        owner=owner,
+        drives=drives,
+        cell_size=cell_size,
+        size=size,
+        stored_size=len(stored) if stored else None,
     )
+    if is_tried and not stored:
+        layouts.mark_incompressible(target)
     moved = False
     try:
         if cell_size is None:
@@ -74,10 +96,11 @@ def move(
                 epoch=1,
                 policy=wanted,
                 cell_size=cell_size,
-                size=size,
+                size=len(stored) if stored else size,
+                unpacked_size=size if stored else 0,
                 drives=drives,
             )
-            run(encoder.write(layout, gathering.content, here.stores, purpose))
+            run(encoder.write(layout, stored or gathering.content, here.stores, purpose))
         GATHERED.hit()
         context.check()
         moved = rewrite.move(sources, target, gathering.moved, config().jobs.grace_s)

@@ -179,6 +179,7 @@ def _publish_survey() -> None:
     metrics.inconsistent_segments.set(found["scrub"]["inconsistent"])
     tolerance = found["stored"]["tolerance"].items()
     metrics.stored_tolerance.values = {(name,): n for name, n in tolerance if n is not None}
+    metrics.compression_saved.set(found["space"].get("saved_bytes", 0))
     metrics.space_used.values = {
         (use,): found["space"][f"{use}_bytes"] for use in ("live", "staged", "garbage", "trash")
     }

@@ -60,6 +60,12 @@ DECLARE
 BEGIN
     IF the_family = 'identity_sync' THEN
         RETURN EXISTS (SELECT FROM identity_source);
+    ELSIF the_family = 'compress' THEN
+        IF NOT EXISTS (SELECT FROM compression WHERE enabled) THEN
+            RETURN false;
+        ELSIF EXISTS (SELECT FROM job WHERE family = 'compress' AND state <> 'failed') THEN
+            RETURN false;  -- a second pass would race the first for each segment
+        END IF;
     END IF;
     SELECT last_slot, interval_s IS NOT NULL INTO last, has_own_interval
       FROM job_family WHERE name = the_family;
@@ -118,6 +124,11 @@ BEGIN
             rest := make_interval(secs => (settings ->> 'compact_after_s')::float8);
             RETURN EXISTS (SELECT FROM segment) AND (store_active_since(began)
                 OR (store_active_since(began - rest) AND NOT store_active_since(now() - rest)));
+        WHEN 'compress' THEN
+            rest := make_interval(secs => least(60, (settings ->> 'compact_after_s')::float8));
+            RETURN EXISTS (SELECT FROM segment WHERE changed BETWEEN last - interval '2 min' AND now() - rest
+                              AND stored_size IS NULL AND NOT is_incompressible
+                              AND (state = 'stored' OR state = 'sealed' AND storage_policy LIKE 'rep-%'));
         WHEN 'survey' THEN
             -- The status of a large store relies on a survey of the last 15 minutes.
             RETURN store_active_since(last - interval '5 min') AND EXISTS (SELECT FROM segment)

@@ -34,7 +34,8 @@ def of_locations(locations: Sequence[Located]) -> str:
     if not locations:
         return "metadata"
     weakest = locations[0] if len(locations) == 1 else min(locations, key=_losses_survived)
-    return f"{weakest.layout}-{_present(weakest)}"
+    layout = policy(weakest.policy).layout if weakest.stored_size else weakest.layout
+    return f"{layout}-{_present(weakest)}"
 
 
 def _losses_survived(located: Located) -> int:

@@ -14,8 +14,9 @@ from objstore_core.base.errors import InvalidArgument
 from objstore_core.jobs.catalogue import DRAIN
 from objstore_core.jobs.models import Job
 from objstore_features.backup import status as backup_status
-from storage_nodes.cluster import survey
+from storage_nodes.cluster import compression, survey
 from storage_nodes.cluster.status import drive_line
+from storage_nodes.cluster.status_text import size_text
 from storage_nodes.models import DefaultPolicy, Drive, Node
 
 # Method, REST path and message.
@@ -44,6 +45,7 @@ class ClusterView(PageView):
             "backups": backup_status.current(),
             "survey": survey.latest(),
             "default_policy": DefaultPolicy.objects.first(),
+            "is_compressing": compression.is_enabled(),
             "shared_disks": attention.shared_disk_warning(),
         }
         return self.render("dashboard/cluster/cluster.html", context)
@@ -53,6 +55,13 @@ class ClusterView(PageView):
         if action == "default-policy":
             chosen = self.api.put("cluster/default-policy", {"policy": request.POST.get("policy")})
             return self.done(f"New buckets get {chosen['policy']}.")
+        if action == "compression" and item in ("on", "off"):
+            self.api.put("cluster/compression", {"enabled": item == "on"})
+            return self.done(f"Compression is {item}.")
+        if action == "estimate-compression":
+            found = self.api.get("cluster/compression/estimate")
+            saving, pending = size_text(found["saving_bytes"]), size_text(found["pending_bytes"])
+            return self.done(f"Compression would save about {saving} of {pending}, before parity.")
         if action not in _ACTIONS or "/" in item:
             raise InvalidArgument("Unknown action.")
         method, path, message = _ACTIONS[action]

@@ -57,7 +57,11 @@ SECTIONS = (
         "Move objects by how long they go unread.",
         "access_tiering bucket_intelligent_tiering",
     ),
-    Section("Cluster", "Nodes, drives and the default storage policy.", "cluster default_policy"),
+    Section(
+        "Cluster",
+        "Nodes, drives, the default storage policy and compression.",
+        "cluster default_policy compression",
+    ),
     Section("Durability", "Which failures stored data survives.", "durability"),
     Section("Database backups", "Backups of the metadata.", "backups"),
     Section("Namespace", "Several stores that act as one.", "namespace"),

@@ -235,6 +235,7 @@ inconsistent_segments = Metric("objstore_inconsistent_segments", STATE, "Segment
 stored_tolerance = Metric("objstore_stored_tolerance", STATE, "Further drives, nodes or zones whose loss all stored data and the journal survive; -1 if some data is unreadable.", "domain")
 journal_tolerance = Metric("objstore_journal_tolerance", STATE, "Further drives, nodes or zones after whose loss the database can be rebuilt; -1 if it cannot be now.", "domain")
 space_used = Metric("objstore_space_bytes", STATE, "Drive space taken by live, staged, garbage and trash data.", "use")
+compression_saved = Metric("objstore_compression_saved_bytes", STATE, "Drive space that compression saves, including parity and copies.")
 service_survives = Metric("objstore_service_survives", STATE, "1 if requests are still served after the loss of any one host or zone, and 0 if not. Absent if unknown.", "domain")
 members = Metric("objstore_members", STATE, "Members of a highly available cluster, as this host sees them.", "state")
 database_primary = Metric("objstore_database_primary", STATE, "1 for the member that runs the primary database, and 0 for the others.", "member")

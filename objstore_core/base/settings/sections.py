@@ -251,6 +251,7 @@ class Coding:
     inline_from: int = setting("8MiB", "Minimum size at which an upload is erasure-coded inline instead of packed first; `never` packs all, `0` packs none.", kind=text.size_or_never)
     cell_size: int = setting("128KiB", "Stripe cell size per drive.", kind=text.size_within("4KiB", "4MiB", step="4KiB"))
     segment_size: int = setting("64MiB", "Maximum segment size.", kind=text.size_within("1MiB", "1GiB", step="4KiB"))
+    compression: bool | None = setting("auto", "`on` or `off` sets the store's [compression at rest](compression.md) at each start. `auto` leaves it as it is, which is off in a new store.", kind=text.boolean_or_auto)
     fast_path: bool = setting("true", "Call ISA-L directly if its output matches pyeclib's.")
 
 

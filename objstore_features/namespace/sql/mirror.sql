@@ -235,12 +235,13 @@ $$;
 
 -- Where the bytes of a part are, as `locate` says it of a version.
 CREATE OR REPLACE FUNCTION locate_part(the_part uuid) RETURNS text LANGUAGE sql STABLE AS $$
-    SELECT json_agg(json_build_array(
+    SELECT trim_locations(json_agg(json_build_array(
         s.id, s.layout, s.state, s.epoch, s.drives, s.size, s.cell_size, s.storage_policy,
         e."offset", e.record_size, e.skip, e.length, s.confirmed,
         (SELECT array_agg(x.index) FROM segment_shard x
-         WHERE x.segment_id = s.id AND x.epoch = s.epoch AND x.state <> 'moving')
-    ) ORDER BY e.position)::text
+         WHERE x.segment_id = s.id AND x.epoch = s.epoch AND x.state <> 'moving'),
+        coalesce(s.stored_size, -1)
+    ) ORDER BY e.position)::text)
     FROM extent e, LATERAL (SELECT * FROM segment WHERE id = e.segment_id OFFSET 0) s
     WHERE e.part_id = the_part
 $$;

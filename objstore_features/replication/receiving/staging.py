@@ -55,7 +55,8 @@ _PIECES = """
 _LOCATE = """
     SELECT json_agg(json_build_array(
         s.id, s.layout, s.state, s.epoch, s.drives, s.size, s.cell_size, s.storage_policy,
-        e."offset", e.record_size, e.skip, e.length, s.confirmed, NULL) ORDER BY e.position)::text
+        e."offset", e.record_size, e.skip, e.length, s.confirmed, NULL, s.stored_size
+    ) ORDER BY e.position)::text
       FROM extent e, LATERAL (SELECT * FROM segment WHERE id = e.segment_id OFFSET 0) s
      WHERE e.part_id = %s
 """

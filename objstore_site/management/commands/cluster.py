@@ -20,7 +20,7 @@ from objstore_site.failover.site import Site
 from objstore_site.hosts import commands, joining, membership, proxy_config, service
 from objstore_site.local.complaint import Complaint
 from objstore_site.status import durability
-from storage_nodes.cluster import registration, space
+from storage_nodes.cluster import compression, registration, space
 from storage_nodes.cluster import status_text as cluster_text
 from storage_nodes.maintenance.verify import command as verify_command
 from storage_nodes.maintenance.verify import text as verify_text
@@ -38,6 +38,11 @@ class Command(NounCommand):
         self.verb(
             "default-policy", self.default_policy, "Show or set the storage policy of new buckets."
         ).add_argument("policy", nargs="?", help="ec-K-M or rep-N; auto lets the store choose")
+        compress = self.verb("compression", self.compression, "Show or set compression at rest.")
+        compress.add_argument("state", nargs="?", choices=("on", "off"), help="the new setting")
+        compress.add_argument(
+            "--dry-run", action="store_true", help="estimate the saving, and change nothing"
+        )
         self.verb(
             "consolidate",
             self.consolidate,
@@ -204,6 +209,17 @@ class Command(NounCommand):
         if options["policy"] is not None:
             default_policy.change(options["policy"], actor=ACTOR)
         return default_policy.describe()
+
+    def compression(self, options: Options) -> Answer:
+        if options["dry_run"]:
+            from objects.services.reports import compression_estimate  # noqa: PLC0415
+
+            if options["state"] == "off":
+                raise CommandError("--dry-run estimates the saving of `on`; it cannot take `off`.")
+            return compression_estimate.estimate()
+        if options["state"]:
+            compression.change(options["state"] == "on", actor=ACTOR)
+        return compression.describe()
 
     def init(self, options: Options) -> Answer:
         obstacle = "" if options["no_ha"] else joining.ha_obstacle(config(), options["address"])

@@ -47,7 +47,7 @@ from objstore_site.preparation import (
     schema,
 )
 from objstore_site.preparation.first_credentials import ACTOR, ADMIN
-from storage_nodes.cluster import default_policy, holds
+from storage_nodes.cluster import compression, default_policy, holds
 from storage_nodes.node import one_drive, probe
 from storage_nodes.policy import policy
 
@@ -148,6 +148,7 @@ class Command(StoreCommand):
             host.save(current)
         if holds.refuses_requests():
             return
+        _warn(home, compression.apply_setting(actor=ACTOR))
         if current.cluster.default_buckets:
             default_buckets = import_module("objstore_site.declarations.default_buckets")
             _warn(home, default_buckets.create_missing(current))

@@ -51,6 +51,7 @@ class FoundShard:
     cell_size: int
     size: int
     segment_size: int
+    stored_size: int | None = None  # of a compressed segment
 
 
 class Directory:
@@ -198,7 +199,8 @@ def _examine(path: Path, name: ShardName, cluster: UUID) -> FoundShard:
         parity=header.parity,
         cell_size=header.cell_size,
         size=size,
-        segment_size=segment_size,
+        segment_size=header.unpacked_size or segment_size,
+        stored_size=segment_size if header.unpacked_size else None,
     )
 
 

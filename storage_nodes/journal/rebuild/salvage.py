@@ -35,7 +35,9 @@ _IN_SEGMENTS = f"SELECT id, version_id, {_FIELDS} FROM extent WHERE segment_id =
 _OF_VERSION = f"SELECT {_FIELDS} FROM extent WHERE version_id = %s ORDER BY position"
 _ADD_EXTENT = f"INSERT INTO extent (version_id, position, {_FIELDS}) VALUES (%s{', %s' * 6})"
 # Columns that an older journal may lack get their defaults.
-_SEGMENT_FIELDS = "id, storage_policy, layout, state, epoch, size, drives, confirmed, cell_size"
+_SEGMENT_FIELDS = (
+    "id, storage_policy, layout, state, epoch, size, drives, confirmed, cell_size, stored_size"
+)
 _ADD_SEGMENT = f"""
 INSERT INTO segment ({_SEGMENT_FIELDS})
 SELECT {_SEGMENT_FIELDS} FROM jsonb_populate_record(NULL::segment, %s) ON CONFLICT DO NOTHING

@@ -40,14 +40,16 @@ NOT_THERE = "The drive was missing when the database was rebuilt."
 # The database sorts the shards by segment, because they may not fit in memory.
 _FOUND = "CREATE TEMP TABLE found_shard (id uuid, drive_and_shard text) ON COMMIT DROP"
 _SEGMENTS = """
-SELECT shards, id, storage_policy, layout, state, epoch, drives, size, cell_size, confirmed
+SELECT shards, id, storage_policy, layout, state, epoch, drives, size, cell_size, confirmed,
+       stored_size
 FROM segment LEFT JOIN (
     SELECT id, array_agg(drive_and_shard) AS shards FROM found_shard GROUP BY id) found USING (id)
 ORDER BY id
 """
 _ONE_SEGMENT = """
 SELECT ARRAY(SELECT drive_and_shard FROM found_shard WHERE id = s.id),
-       id, storage_policy, layout, state, epoch, drives, size, cell_size, confirmed
+       id, storage_policy, layout, state, epoch, drives, size, cell_size, confirmed,
+       stored_size
 FROM segment s WHERE id = %s
 """
 _IN_USE_AGAIN = """
@@ -68,6 +70,7 @@ WHERE id = ANY(%s) AND state NOT IN ('removed', 'gone')
 """
 _LOCATED = """
 UPDATE segment SET layout = %s, state = %s, epoch = %s, drives = %s, size = %s, cell_size = %s,
+    stored_size = %s,
     confirmed = CASE WHEN %s = layout AND epoch = %s THEN confirmed END, changed = now()
 WHERE id = %s
 """
@@ -110,6 +113,7 @@ class Segment:
     size: int
     cell_size: int | None
     confirmed: list[int] | None
+    stored_size: int | None = None
 
     @property
     def short(self) -> set[int]:
@@ -152,9 +156,7 @@ class Reconciler:
         self._connection.execute(_MADE)
         lost: list[UUID] = []
         for row in self._with_shards(_SEGMENTS):
-            segment = Segment(
-                row[0], row[1], row[2], row[3], row[4], list(row[5]), row[6], row[7], row[8]
-            )
+            segment = Segment(*row)
             if segment.state == "dead":
                 continue
             if (segment.state, segment.layout) == ("writing", "coded") and self._reach(segment):
@@ -184,9 +186,7 @@ class Reconciler:
         """
         lost: list[UUID] = []
         for row in self._with_shards(_SEGMENTS):
-            segment = Segment(
-                row[0], row[1], row[2], row[3], row[4], list(row[5]), row[6], row[7], row[8]
-            )
+            segment = Segment(*row)
             if (segment.state, segment.layout) == ("writing", "coded") and self._reach(segment):
                 segment.state = "stored"
                 self._write(segment)
@@ -334,7 +334,9 @@ class Reconciler:
         for epoch, indexes in self._found.get(segment.id, {}).items():
             shards = [shard for holders in indexes.values() for shard in holders.values()]
             if epoch != segment.epoch and all(shard.layout == "coded" for shard in shards):
-                sizes = {(s.needed, s.parity, s.cell_size, s.segment_size) for s in shards}
+                sizes = {
+                    (s.needed, s.parity, s.cell_size, s.segment_size, s.stored_size) for s in shards
+                }
                 if len(sizes) == 1 and len(indexes) >= shards[0].needed:
                     complete.append(epoch)
         return sorted(complete)
@@ -355,7 +357,7 @@ class Reconciler:
                 one.segment_size,
                 one.cell_size,
             )
-            segment.confirmed = None
+            segment.confirmed, segment.stored_size = None, one.stored_size
             self._use_again(segment)
             self._report.layouts_adopted.append(f"{segment.id}: layout {epoch}")
             return
@@ -368,7 +370,7 @@ class Reconciler:
             width = max(policy(segment.policy).staged().width, max(indexes) + 1)
             segment.drives = [min(indexes.get(index, [0])) for index in range(width)]
             segment.layout, segment.state, segment.epoch = "replicated", "sealed", epoch
-            segment.cell_size = segment.confirmed = None
+            segment.cell_size = segment.confirmed = segment.stored_size = None
             self._use_again(segment)
             self._report.layouts_adopted.append(f"{segment.id}: layout {epoch}")
             return
@@ -407,6 +409,7 @@ class Reconciler:
                 segment.drives,
                 segment.size,
                 segment.cell_size,
+                segment.stored_size,
                 segment.layout,
                 segment.epoch,
                 segment.id,

@@ -22,6 +22,7 @@ class Expected:
     size: int
     cell_size: int
     records: Sequence[Record] = ()
+    unpacked_size: int = 0  # of a compressed segment, whose `size` is that of the stored bytes
 
 
 @dataclass(frozen=True)
@@ -47,6 +48,7 @@ async def check(drive: Readable, cluster: UUID, name: ShardName, expected: Expec
             policy=policy(expected.policy),
             cell_size=expected.cell_size,
             size=expected.size,
+            unpacked_size=expected.unpacked_size,
             drives=drives,
         )
         found = await coded.check(

@@ -18,7 +18,6 @@ from uuid import UUID
 from objstore_core.base import clock
 from objstore_core.base.errors import NodeUnreachable, StoreError
 from objstore_core.base.io import bridge
-from storage_nodes.erasure.coded_layout import CodedLayout
 from storage_nodes.formats.shard_name import ShardName
 from storage_nodes.maintenance import garbage, layouts, orphans
 from storage_nodes.maintenance.copies import end_of
@@ -26,7 +25,6 @@ from storage_nodes.maintenance.layouts import SegmentRow
 from storage_nodes.maintenance.verify import coded, copies, rows
 from storage_nodes.maintenance.verify.copies import Replicated
 from storage_nodes.maintenance.verify.findings import OWED, Finding, Tally, Throttle
-from storage_nodes.policy import policy
 from storage_nodes.stores.base import ShardStore
 
 # Findings that are listed one by one.
@@ -191,15 +189,7 @@ def _read(
     cluster: Cluster, row: SegmentRow, indexes: list[int] | None, throttle: Throttle
 ) -> list[Finding]:
     if row.layout == "coded":
-        as_coded = CodedLayout(
-            cluster=cluster.id,
-            segment=row.id,
-            epoch=row.epoch,
-            policy=policy(row.policy),
-            cell_size=row.cell_size or 0,
-            size=row.size,
-            drives=row.drives,
-        )
+        as_coded = row.coded_layout(cluster.id)
         return bridge.run(coded.check(as_coded, cluster.store, throttle, indexes))
     records = rows.named_records(row.id)
     # An open one's copies grow at their own pace: each holds what its owner says is durable there.

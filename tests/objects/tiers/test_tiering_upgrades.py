@@ -16,6 +16,7 @@ from objstore_core.base.config import override
 from objstore_core.base.errors import OperationAborted
 from objstore_core.base.names import new_id
 from objstore_core.base.version import FEATURES
+from storage_nodes.cluster import compression
 from storage_nodes.models import Drive, GroupReservation, Node, Zone
 from storage_nodes.node.keyfile import load_or_create
 
@@ -82,3 +83,16 @@ def test_an_earlier_release_blocks_the_settings_that_it_would_ignore(host, api, 
     host.answer["features"] = FEATURES
     control.configure(bucket.id, document)
     assert document.KIND in control.get(bucket.name).documents
+
+
+def test_an_earlier_release_blocks_compression(host, operator):
+    refused = operator.put("cluster/compression", {"enabled": True}, expect=409)
+    assert "Upgrade rack-2 first" in refused.text
+    with override(coding={"compression": True}):
+        [warning] = compression.apply_setting(actor="test")
+        assert "Upgrade rack-2 first" in warning
+        assert not compression.is_enabled()
+
+        host.answer["features"] = FEATURES
+        assert compression.apply_setting(actor="test") == []
+    assert compression.is_enabled()

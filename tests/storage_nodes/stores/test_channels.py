@@ -15,14 +15,20 @@ from objstore_core.base.errors import (
     NodeUnreachable,
     ShardMissing,
 )
+from storage_nodes.erasure.coded_layout import CodedLayout
+from storage_nodes.formats import frames
 from storage_nodes.formats.channel import MAX_BYTES, READ, REQUEST, STAT, WRITE
 from storage_nodes.formats.shard_file import HEADER_SIZE
 from storage_nodes.formats.shard_name import ShardName
+from storage_nodes.located import Located
+from storage_nodes.maintenance import encoder
 from storage_nodes.node import capability, tls
+from storage_nodes.policy import policy
 from storage_nodes.stores import channel_pool
 from storage_nodes.stores.http import HttpNode, HttpShardStore
-from tests.support import read_bench
+from tests.support import compressible, read_bench
 from tests.support.nodes import running_node
+from tests.support.packed import packed
 from tests.support.repository import REPOSITORY
 
 CONTENT = Random(1).randbytes(7_000_001)
@@ -193,6 +199,35 @@ async def test_ranges_are_right_and_damage_is_never_served(node, is_coded):
                 file.seek(HEADER_SIZE + 70_000)
                 file.write(b"damage")
         assert await bench.streamed(places, 0, len(content)) == content
+    await http.close()
+
+
+@pytest.mark.parametrize(("name", "is_record"), [("ec-2-1", False), ("rep-3", True)])
+async def test_compressed_ranges_are_right_and_damage_is_never_served(node, name, is_record):
+    http, chance = node.http_node(), Random(4)
+    content = compressible.text(chance, size := 1_500_000)
+    pack = packed(uuid4(), [(uuid4(), content)])
+    space = pack.space if is_record else content
+    data = frames.pack(space, pack.segment, frames.MAX_FRAME_BYTES)
+    shared = {"epoch": 1, "drives": [1, 2, 3], "cell_size": 128 << 10}
+    layout = CodedLayout(
+        cluster=pack.cluster, segment=pack.segment, policy=policy(name), size=len(data), **shared
+    )
+    extent = {"offset": 0, "record_size": size if is_record else None, "skip": 0, "length": size}
+    sizes = {"size": len(space), "stored_size": len(data)}
+    place = Located(pack.segment, "coded", "stored", policy=name, **shared, **extent, **sizes)
+    async with read_bench.reading() as bench:
+        bench.fleet.release = lambda: None
+        for number, drive in zip(layout.drives, node.drives, strict=False):
+            bench.fleet.stores[number] = await connected(HttpShardStore(drive, http))
+        await encoder.write(layout, data, bench.fleet.stores)
+        for _ in range(10):
+            start, stop = sorted(chance.sample(range(size), 2))
+            assert await bench.streamed([place], start, stop) == content[start:stop]
+        with (node.paths[0] / layout.name(0).path).open("r+b") as file:
+            file.seek(HEADER_SIZE + 70_000)
+            file.write(b"damage")
+        assert await bench.streamed([place], 0, size) == content
     await http.close()
 
 

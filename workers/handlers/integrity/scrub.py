@@ -25,7 +25,7 @@ from storage_nodes.erasure.coded_layout import CodedLayout
 from storage_nodes.erasure.coding import coder
 from storage_nodes.formats.shard_name import ShardName
 from storage_nodes.maintenance import checks, layouts, rebuild
-from storage_nodes.maintenance.layouts import AT_REST, NEEDED, SegmentRow
+from storage_nodes.maintenance.layouts import AT_REST, SHARD_BYTES, SegmentRow
 from storage_nodes.maintenance.verify.coded import agree, odd_ones
 from storage_nodes.maintenance.verify.rows import named_records
 from storage_nodes.maintenance.verify.shard import Expected, Verdict
@@ -42,7 +42,7 @@ MIN_SHARD_BYTES = 256 << 10
 RECORDS_PER_REQUEST = 50_000
 
 _COST = f"""
-SELECT coalesce(sum(greatest(size / {NEEDED}, {MIN_SHARD_BYTES}) * cardinality(drives)), 0)::bigint
+SELECT coalesce(sum(greatest({SHARD_BYTES}, {MIN_SHARD_BYTES}) * cardinality(drives)), 0)::bigint
   FROM segment WHERE {AT_REST}
 """
 
@@ -103,7 +103,8 @@ def _scrub_segment(row: SegmentRow, here: Storage) -> None:
     expected = Expected(
         policy=row.policy,
         width=len(row.drives),
-        size=row.size,
+        size=row.stored_size or row.size,
+        unpacked_size=row.size if row.stored_size else 0,
         cell_size=row.cell_size or 0,
         records=() if row.layout == "coded" else named_records(row.id),
     )

@@ -25,6 +25,7 @@ from objstore_core.jobs.catalogue import DEFAULT_POLICY, REENCODE
 from objstore_core.jobs.enqueue import enqueue
 from objstore_core.jobs.models import FAILED, Job
 from objstore_core.jobs.step import Step
+from storage_nodes.cluster import space
 from storage_nodes.cluster.inventory import DriveView
 from storage_nodes.cluster.placement import in_group, place
 from storage_nodes.cluster.policy_choice import protection
@@ -124,6 +125,14 @@ class _Scan:
             size * max(0.0, new.width / new.needed - policy(old).width / policy(old).needed)
             for old, size in self.state["weaker"].items()
         )
+        # Compressed data is rewritten at its full size. Segments do not say whose it is.
+        before = self.state.get("unpacked", 0)
+        unpacked = before + sum(
+            size * policy(old).width / policy(old).needed
+            for old, size in self.state["weaker"].items()
+        )
+        unpacked = max(before, min(unpacked, space.saved_bytes(self.state["weaker"])))
+        extra += unpacked - before
         writable = [drive for drive in in_group(self._drives, new) if drive.can_take(0)]
         # No drive takes more than one shard of a segment.
         room = sum(min(USABLE_FREE * one.available_bytes, extra / new.width) for one in writable)
@@ -132,7 +141,7 @@ class _Scan:
         if not fits or room < extra * 0.999:
             log.warning("Too few drives or too little space to re-encode", extra={"bucket": name})
             return
-        self.state |= {"taken": extra, "queued": queued}
+        self.state |= {"taken": extra, "queued": queued, "unpacked": unpacked}
         enqueue(REENCODE, f"{name} from {','.join(sorted(self.state['weaker']))}")
 
     def _has_settled(self, row: Bucket, target: str) -> bool:

@@ -19,7 +19,7 @@ from objstore_core.jobs.step import NotYet, Step
 from storage_nodes.cluster import balance, draining
 from storage_nodes.cluster.balance import Load, Planner
 from storage_nodes.maintenance import layouts
-from storage_nodes.maintenance.layouts import AT_REST, NEEDED, SegmentRow
+from storage_nodes.maintenance.layouts import AT_REST, SHARD_BYTES, SegmentRow
 from workers.handlers.placement.moves import move_shard
 from workers.helpers.storage import Storage, storage
 from workers.runtime.context import Context
@@ -38,7 +38,7 @@ _SETTLED = f"""{AT_REST} AND (state = 'stored' OR starts_with(storage_policy, 'r
     OR coalesce(sealed_at, created)
        NOT BETWEEN now() - interval '10 minutes' AND now() + interval '1 hour')"""
 _HELD = f"""
-SELECT drive, sum(size / {NEEDED})::bigint, sum((size / {NEEDED})::float8 ^ 2)
+SELECT drive, sum({SHARD_BYTES})::bigint, sum({SHARD_BYTES}::float8 ^ 2)
   FROM segment, unnest(drives) AS drive WHERE {_SETTLED} GROUP BY drive
 """
 

@@ -21,9 +21,10 @@ from objstore_core.base.names import new_id
 from objstore_core.jobs.catalogue import ENCODE, REPAIR
 from objstore_core.jobs.enqueue import enqueue
 from objstore_core.jobs.step import NotYet, Step
+from storage_nodes.cluster import compression
 from storage_nodes.erasure.coded_layout import CodedLayout
 from storage_nodes.maintenance import copies, encoder, layouts
-from storage_nodes.maintenance.copies import Copies, Space
+from storage_nodes.maintenance.copies import Copies, Record, Space
 from storage_nodes.maintenance.gather import Gathering, gathered_size
 from storage_nodes.maintenance.layouts import SegmentRow
 from storage_nodes.policy import StoragePolicy, policy
@@ -83,6 +84,39 @@ def _code(
     if space is None:
         raise NotYet(UNREADABLE, after_s=COPIES_AFTER_S)
     yield Step(done=1, total=3)
+    stored = None
+    if compression.is_enabled():
+        stored = targets.compressed(row.id, space.content, wanted, len(source.records))
+        if stored is None:
+            layouts.mark_incompressible(row.id)
+    yield from replace_layout(
+        row,
+        stored or space.content,
+        drives,
+        here,
+        context,
+        records=source.records,
+        unpacked_size=source.size if stored else 0,
+        purpose=_PURPOSE,
+    )
+
+
+def replace_layout(
+    row: SegmentRow,
+    stored: bytearray,
+    drives: Sequence[int],
+    here: Storage,
+    context: Context,
+    *,
+    records: Sequence[Record] | None,
+    unpacked_size: int,
+    purpose: Purpose,
+) -> Iterator[Step]:
+    """Write, verify and swap in a coded layout. `NotYet` if the segment has changed meanwhile.
+
+    `records` are those that were verified, or None if every byte was. `unpacked_size` is 0 unless
+    the stored bytes are compressed.
+    """
     epoch = layouts.begin_layout(row, drives)
     if epoch is None:
         raise NotYet(CHANGED, after_s=CHANGED_AFTER_S)
@@ -91,14 +125,15 @@ def _code(
         cluster=here.cluster,
         segment=row.id,
         epoch=epoch,
-        policy=wanted,
+        policy=policy(row.policy),
         cell_size=cell_size,
-        size=source.size,
+        size=len(stored),
+        unpacked_size=unpacked_size,
         drives=drives,
     )
     swapped = False
     try:
-        run(encoder.write(layout, space.content, here.stores, _PURPOSE))
+        run(encoder.write(layout, stored, here.stores, purpose))
         VERIFIED.hit()
         yield Step(done=2, total=3)
         context.check()
@@ -107,8 +142,9 @@ def _code(
             epoch=epoch,
             drives=drives,
             cell_size=cell_size,
-            size=source.size,
-            records=source.records,
+            size=unpacked_size or len(stored),
+            stored_size=len(stored) if unpacked_size else None,
+            records=records,
             grace_s=config().jobs.grace_s,
         )
     finally:

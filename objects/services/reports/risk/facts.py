@@ -17,7 +17,7 @@ from objstore_core.jobs.models import JobFamily
 from storage_nodes.cluster import default_policy, exposure
 from storage_nodes.cluster.inventory import DRIVES, DriveView, drive_view
 from storage_nodes.cluster.redundancy import LOST
-from storage_nodes.maintenance.layouts import NEEDED
+from storage_nodes.maintenance.layouts import SHARD_BYTES
 from storage_nodes.policy import StoragePolicy, policy
 
 ASSUMED_REPAIR_MB_S = 25.0
@@ -25,7 +25,7 @@ ASSUMED_REPAIR_MB_S = 25.0
 MEASURABLE_BYTES = 64 << 20
 _REPAIRS = f"""
 WITH recent AS (
-    SELECT done * size / ({NEEDED}) AS bytes, tstzrange(least(run_at, finished), finished) AS span
+    SELECT done * {SHARD_BYTES} AS bytes, tstzrange(least(run_at, finished), finished) AS span
       FROM (SELECT subject, done, run_at, finished FROM job_done
              WHERE family = %s AND done > 0 ORDER BY finished DESC LIMIT 10000) job
       JOIN segment ON segment.id = subject::uuid)

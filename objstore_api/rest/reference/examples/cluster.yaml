@@ -1,5 +1,6 @@
 requests:
   put_default_policy: {policy: ec-6-3}
+  put_compression: {enabled: true}
   post_drive_list: {path: /mnt/example-disk}
   patch_drive: {weight: 2.0}
   patch_job_type: {steps_per_s: 20}

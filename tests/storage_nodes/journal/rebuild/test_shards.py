@@ -8,17 +8,20 @@ from uuid import UUID
 import psycopg
 import pytest
 
+from objstore_core.base.config import override
 from objstore_core.base.names import new_id
 from objstore_core.django_helpers import statements
 from storage_nodes.formats.shard_name import ShardName
 from storage_nodes.journal.rebuild.rebuilding import rebuild
 from storage_nodes.journal.rebuild.report import Report
+from storage_nodes.models import Compression
 from tests.support.drives import CLUSTER, SealedPack
 from tests.support.journals import copy_changes
 from tests.support.packed import packed
 from tests.support.rebuilding import spill, take_snapshot
 from tests.support.rebuilt import Source
 from tests.support.work import perform
+from workers.handlers.segments.compress import compress
 from workers.handlers.segments.encode import encode
 
 
@@ -336,3 +339,30 @@ def test_versions_whose_segment_no_entry_names_are_told(source: Source) -> None:
 
     assert report.rows["version"] == 1
     assert report.versions_unreadable == 1
+
+
+@pytest.mark.parametrize("policy", ["ec-6-3", "rep-3"])
+@pytest.mark.parametrize(("is_journaled", "kept"), [(True, "new"), (False, "new"), (True, "old")])
+def test_the_shards_say_whether_a_segment_is_compressed(source, policy, is_journaled, kept):
+    query = "SELECT epoch, layout, size, stored_size FROM segment WHERE id = %s"
+    pack = SealedPack(source.storage, [5000, 300_000], policy=policy, is_text=True)
+    perform(encode, pack.id)
+    Compression.objects.create(enabled=True)
+    copy_changes()
+    rows = {"old": statements.rows(query, pack.id)[0]}
+    with override(jobs={"compact_after_s": 0.0}):
+        perform(compress)
+    rows["new"] = statements.rows(query, pack.id)[0]
+    assert rows["new"][-1]
+    if is_journaled:
+        copy_changes()
+    for store in source.storage.everything.values():
+        for name in list(store.shards):
+            if isinstance(name, ShardName) and name.epoch != rows[kept][0]:
+                del store.shards[name]
+
+    assert source.rebuild().segments_lost == []
+
+    with psycopg.connect(source.target) as rebuilt:
+        assert rebuilt.execute(query, [pack.id]).fetchone() == rows[kept]
+        assert rebuilt.execute("SELECT enabled FROM compression").fetchall() == [(True,)]
