@@ -30,6 +30,7 @@ class Flushes:
         """Raises `TimeoutError` if the block lasts beyond its `deadline`."""
         loop = asyncio.get_running_loop()
         since = loop.time()
+        timer: asyncio.TimerHandle
 
         def check() -> None:
             nonlocal timer
