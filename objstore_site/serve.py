@@ -27,7 +27,13 @@ from objstore_core.base.settings.flags import consume_flags, settings_parser
 from objstore_site import locks
 from objstore_site.hosts import membership
 from objstore_site.local import privileges
-from objstore_site.local.drives import all_drives, node_count, node_drives, remembered_drives
+from objstore_site.local.drives import (
+    all_drives,
+    node_count,
+    node_drives,
+    prefers_threads,
+    remembered_drives,
+)
 from objstore_site.local.marks import MARK
 from objstore_site.processes import listeners, worker_pools
 from objstore_site.processes.readiness import announce
@@ -165,7 +171,7 @@ def main(argv: Sequence[str] | None = None) -> None:
 def _layout(role: str) -> memory_plan.Layout:
     current, has_runner = config(), MARK in environment()
     is_shared = has_runner or "OBJSTORE_MEMORY_LIMIT" in current.explicit
-    is_direct = has_runner and worker_pools.prefers_threads(current)
+    is_direct = has_runner and prefers_threads(current)
     return memory_plan.Layout(
         role=role,
         is_alone=not is_shared and host_limits.has_own_memory_limit(),

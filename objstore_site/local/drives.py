@@ -16,6 +16,7 @@ from pathlib import Path
 from objstore_core.base.config import Config
 from objstore_core.base.errors import ConfigurationError
 from objstore_core.base.io.files import replace_durably
+from objstore_core.base.settings.scaling import TINY_BYTES
 from storage_nodes.node import added_drives, one_drive, probe
 from storage_nodes.node.identity import IDENTITY
 
@@ -49,6 +50,12 @@ def node_count(config: Config) -> int:
     """How many nodes this home runs."""
     has_one = remembered_drives(config.home) or one_drive.is_marked(config.home)
     return 1 if has_one else config.cluster.nodes
+
+
+def prefers_threads(config: Config) -> bool:
+    """Whether the runner of a single host should run all jobs in one process, without Celery."""
+    is_small = config.memory.limit < TINY_BYTES or one_drive.is_marked(config.home)
+    return is_small and bool(config.cluster.idle_s)
 
 
 def node_drives(config: Config, number: int) -> list[Path]:

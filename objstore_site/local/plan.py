@@ -14,13 +14,14 @@ from objstore_core.base import activation
 from objstore_core.base.config import Config, environment
 from objstore_site.hosts import membership
 from objstore_site.local.child import Child
+from objstore_site.local.drives import prefers_threads
 from objstore_site.local.fork_server import ForkServer, Independent
 from objstore_site.local.home import Home
 from objstore_site.local.interpreter import Interpreter, Starter
 from objstore_site.local.marks import MARK
 from objstore_site.local.on_demand import OnDemand, WithSockets
 from objstore_site.local.stages import Stage
-from objstore_site.processes import listeners, worker_pools
+from objstore_site.processes import listeners
 from objstore_site.processes.connections import JOURNAL_WORKERS
 from objstore_site.running import Servers
 
@@ -53,7 +54,7 @@ class Plan:
         self._has_swift = config.swift.port is not None
         is_alone = not (config.database.url or config.redis.url or membership.read(home.path))
         # Whether one worker runs all jobs, without Celery.
-        self.is_direct = is_alone and worker_pools.prefers_threads(config)
+        self.is_direct = is_alone and prefers_threads(config)
         self._fresh = Interpreter(
             environment=_inherited(config, home, servers), directory=REPOSITORY
         )

@@ -11,22 +11,14 @@ import signal
 import subprocess
 from types import FrameType
 
-from objstore_core.base.config import Config, Jobs
+from objstore_core.base.config import Jobs
 from objstore_core.base.isolation import python_command
-from objstore_core.base.settings.scaling import TINY_BYTES
 from objstore_core.jobs.catalogue import FAMILIES
 from objstore_site.local import privileges
 from objstore_site.processes.connections import JOURNAL_WORKERS
-from storage_nodes.node import one_drive
 
 STORAGE, EXTERNAL = "storage", "external"
 POOLS = (STORAGE, EXTERNAL)
-
-
-def prefers_threads(config: Config) -> bool:
-    """Whether the runner of a single host should run all jobs in one process, without Celery."""
-    is_small = config.memory.limit < TINY_BYTES or one_drive.is_marked(config.home)
-    return is_small and bool(config.cluster.idle_s)
 
 
 def queues(pool: str) -> list[str]:
