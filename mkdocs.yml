@@ -37,6 +37,7 @@ nav:
       - sizing.md
       - durability.md
       - idle.md
+      - memory.md
       - how-to/small-host.md
       - how-to/one-disk.md
       - apply.md

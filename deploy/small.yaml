@@ -10,7 +10,7 @@ console:
 coding:
   segment_size: 16MiB
 packing:
-  memory_budget: 16MiB
+  memory_budget: 48MiB
 caches:
   identities: 1000
   bodies: 8MiB

@@ -35,6 +35,8 @@ _PROBE_BYTES = 512 << 10
 # After its turn, a fast upload lets the queued ones go first. A long queue makes turns shorter.
 _MIN_TURN_BYTES, _MAX_TURN_BYTES, _ROUND_BYTES = 9 << 20, 48 << 20, 1 << 30
 _MAX_PIECES = 256
+# About what the kernel's receive buffer of a fast client grows to.
+_SOCKET_BYTES = 4 << 20
 # A client is slow once it lags this long behind this rate. An open segment is worth a longer wait.
 _RATE, _LAG_S, _OPEN_LAG_S = 1 << 20, 1.0, 5.0
 _CONTENDED_RATE, _CONTENDED_LAG_S = 8 << 20, 0.3
@@ -74,6 +76,7 @@ class Upload:
             self._counted = await transfer.wait_for(self._budget.uploads, 1)
             self._watch()
         await transfers.admit(transfers.UPLOAD_BYTES)
+        self._budget.receiving.add(self)
         if isinstance(body, Whole | Spooled):
             await self._acquire()
         elif buffers := self._budget.writes.try_take(self._needed, self._owner):
@@ -118,6 +121,7 @@ class Upload:
 
     def close(self) -> None:
         """Give back the memory and the spool."""
+        self._budget.receiving.discard(self)
         parking, self._parking = self._parking, None
         if parking is not None and not parking.cancel() and not parking.cancelled():
             parking.exception()
@@ -144,6 +148,8 @@ class Upload:
         return _OPEN_LAG_S if self._segment_bytes else _LAG_S
 
     async def _read(self, body: Body) -> bytes:
+        is_crowded = len(self._budget.receiving) * _SOCKET_BYTES > self._budget.transfers.size
+        self._flow.freeze_receive_buffer(is_crowded)
         began = self._idle_since = monotonic()
         piece = await body.read()
         earned_s = len(piece) / (_CONTENDED_RATE if self._is_contended else _RATE)

@@ -287,9 +287,7 @@ async def _listen_for_http(
         head_s=min(_HEAD_S, config.s3.keep_alive_s),
         stall_s=config.s3.idle_timeout_s,
         refusing=behind_proxies(application.refuse, config.proxy.trusted),
-        limit=memory_plan.transfer_bytes(config)
-        // 2
-        // (TLS_BYTES if listener.tls else PLAIN_BYTES),
+        limit=memory_plan.transfer_bytes(config) // (TLS_BYTES if listener.tls else PLAIN_BYTES),
     )
     tls: dict[str, Any] = {}
     if listener.tls is not None:

@@ -16,6 +16,7 @@ REFERENCE = {
     "dashboard.md",
     "idle.md",
     "index.md",
+    "memory.md",
     "non-goals.md",
     "outbound.md",
     "performance.md",

@@ -17,7 +17,7 @@ def budget_of(size_bytes, loop=None):
 
 def is_whole(made):
     pools = (made.transfers, made.writes, made.reads, made.uploads)
-    return not any(pool.used or pool.queued for pool in pools)
+    return not made.receiving and not any(pool.used or pool.queued for pool in pools)
 
 
 async def until(condition):

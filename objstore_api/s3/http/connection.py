@@ -107,7 +107,7 @@ class Connection(asyncio.BufferedProtocol):
         self._skipped: Headers = []
 
     def connection_made(self, transport: asyncio.BaseTransport) -> None:
-        self.transport = cast(asyncio.Transport, transport)
+        self.transport = self.flow.transport = cast(asyncio.Transport, transport)
         self._peer = transport.get_extra_info("peername")
         tls = transport.get_extra_info("ssl_object")
         self.is_tls = self.flow.is_tls = tls is not None

@@ -26,8 +26,9 @@ _TELL_EVERY_S = 60.0
 _DRAIN_POLL_S = 0.25
 # For shards and the database, unless that is over half of what the process may open.
 _OTHER_DESCRIPTORS = 2048
-# What an idle connection may take, here and in the kernel.
-PLAIN_BYTES, TLS_BYTES = 6 << 10, 96 << 10
+# A worker has one connection for so much of its share of the budget. Idle ones take less, and take
+# it from the budget's margin.
+PLAIN_BYTES, TLS_BYTES = 12 << 10, 96 << 10
 _EVICTION_CANDIDATES = 16
 _STALLED_S = 2.0
 

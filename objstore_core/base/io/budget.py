@@ -170,6 +170,7 @@ class Budget:
         self.queue_timeout_s = settings.s3.queue_timeout_s
         # When an upload that holds write buffers last made progress.
         self.written_at = 0.0
+        self.receiving: set[object] = set()  # the uploads that have been admitted
 
 
 def request_slots(settings: Config) -> Pool:

@@ -6,7 +6,10 @@ which is the last point at which load can refuse the request. Jobs have no `Tran
 
 from __future__ import annotations
 
+import asyncio
+import socket
 from collections.abc import Hashable
+from contextlib import suppress
 from contextvars import ContextVar
 from time import monotonic
 
@@ -22,18 +25,28 @@ _TLS_BYTES = 256 << 10
 READ_AHEAD, FAST_READ_AHEAD = 24 << 10, 512 << 10
 # Bodies are held whole, for clients of unknown speed, only while `reads` is used less than this.
 _WHOLE_BYTES = 48 << 20
+_SO_BUF_LOCK, _RCVBUF_LOCK = 72, 2
 
 
 class Flow:
     """The state that a connection shares with its requests."""
 
-    __slots__ = ("is_receiving", "is_tls", "read_ahead", "recent_bytes")
+    __slots__ = ("_is_frozen", "is_receiving", "is_tls", "read_ahead", "recent_bytes", "transport")
 
     def __init__(self) -> None:
-        self.is_receiving = self.is_tls = False
+        self.transport: asyncio.BaseTransport | None = None
+        self.is_receiving = self.is_tls = self._is_frozen = False
         self.read_ahead = READ_AHEAD
         # What the client has downloaded lately; see `window`.
         self.recent_bytes = 0.0
+
+    def freeze_receive_buffer(self, is_frozen: bool) -> None:
+        """Keep the kernel from enlarging it. Shrinking it would drop bytes that are under way."""
+        if is_frozen != self._is_frozen and self.transport is not None:
+            self._is_frozen = is_frozen
+            with suppress(OSError, ValueError):  # closed, or Linux before 5.14
+                if (sock := self.transport.get_extra_info("socket")) is not None:
+                    sock.setsockopt(socket.SOL_SOCKET, _SO_BUF_LOCK, _RCVBUF_LOCK * is_frozen)
 
 
 class Transfer:
