@@ -12,7 +12,6 @@ from __future__ import annotations
 
 import asyncio
 import errno
-import os
 from collections.abc import Awaitable, Callable, Coroutine
 from concurrent.futures import Executor
 from functools import partial
@@ -39,6 +38,7 @@ from objstore_core.base.errors import (
     StorageFull,
 )
 from objstore_core.base.hashing.md5 import native_kernel
+from objstore_core.base.host_limits import cores
 from objstore_core.base.io.streams import SMALL, Body, Whole
 from objstore_core.base.io.threads import Hands
 from storage_nodes.write.packs import LARGEST_PACKED
@@ -75,7 +75,7 @@ class Intake:
         """`memory_budget` is ignored, since all uploads of a process share one budget."""
         self.segments = segments
         self.threads = threads
-        self.together = Together(threads, native_kernel(), len(os.sched_getaffinity(0)))
+        self.together = Together(threads, native_kernel(), cores())
         # Above what a pack takes, bodies are streamed even where they are not coded as they arrive.
         self._inline_from = min(inline_from, LARGEST_PACKED)
         self._spooling = Hands(2, "spool")

@@ -45,3 +45,10 @@ class Flushes:
                 yield
             finally:
                 timer.cancel()
+
+
+def is_only_busy(file: object, waited_s: float, timeout_s: float) -> bool:
+    """Whether a write that has waited this long is worth more waiting, by its drive's flushes."""
+    flushes: Flushes | None = getattr(file, "flushes", None)  # a custom store need not count them
+    now = asyncio.get_running_loop().time()
+    return flushes is not None and flushes.deadline(now - waited_s, timeout_s) > now

@@ -329,6 +329,10 @@ class HttpShardFile:
         self._ticket = store.write_channels.ticket(name, handle)
         self._is_open = True
 
+    @property
+    def flushes(self) -> Flushes:
+        return self._store.write_channels.flushes
+
     async def write(self, offset: int, buffers: Sequence[Buffer], *, sync: bool = False) -> None:
         self._check()
         length = sum(map(len, buffers))

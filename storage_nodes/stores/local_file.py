@@ -72,6 +72,7 @@ class LocalShardFile:
         self.name = name
         self._store = store
         self._link = link
+        self.flushes = link.flushes
         self._fd: OwnedFd | None = fd
         self._handle = handle
         self._stamp = stamp

@@ -8,10 +8,12 @@ them; with fewer it raises QuorumNotMet. A dropped file gets nothing more and is
 """
 
 import asyncio
-from collections.abc import Awaitable, Callable, Sequence
+from collections.abc import Awaitable, Callable, Iterable, Sequence
 
 from objstore_core.base.errors import QuorumNotMet, StoreError
+from objstore_core.base.io import progress
 from storage_nodes.stores.base import ShardFile
+from storage_nodes.stores.flushes import is_only_busy
 
 # Without a quorum after so long there will be none: a drive that neither works nor fails is broken.
 STALL_S = 20.0
@@ -65,7 +67,9 @@ class Fanout:
                     running, timeout=grace_s, return_when=asyncio.FIRST_EXCEPTION
                 )
                 stalled_s = 0.0 if ready else stalled_s + self._grace_s
-                if not ready and (done >= self._quorum or stalled_s >= STALL_S):
+                if stalled_s >= STALL_S and self._is_busy(running.values(), done, stalled_s):
+                    progress.advance()
+                elif not ready and (done >= self._quorum or stalled_s >= STALL_S):
                     blame = "lagging behind other drives"
                     break
                 for task in ready:
@@ -82,6 +86,11 @@ class Fanout:
                 self._drop(index, blame, task)
         if done < self._quorum:
             raise QuorumNotMet(durable=done, needed=self._quorum)
+
+    def _is_busy(self, indexes: Iterable[int], done: int, waited_s: float) -> bool:
+        """Whether the quorum lacks only drives that still complete other writes."""
+        busy = sum(is_only_busy(self._files[index], waited_s, STALL_S) for index in indexes)
+        return done < self._quorum <= done + busy
 
     async def _step(self, step: Step, index: int, file: ShardFile) -> None:
         await step(index, file)

@@ -31,6 +31,7 @@ from storage_nodes.formats.pack_format import (
 )
 from storage_nodes.located import Stored
 from storage_nodes.stores.base import Buffer, ShardFile
+from storage_nodes.stores.flushes import is_only_busy
 from storage_nodes.write.pack_copies import Group, PackCopy, Waiting
 
 # A group is one durable write: large enough to share its cost, small enough to be quick.
@@ -315,7 +316,11 @@ class Pack:
         self._is_watching = False
         now = clock.monotonic()
         for copy in self._copies:
-            if copy.queue and now >= self._due(copy.queue[0]):
+            if copy.queue and now >= self._due(group := copy.queue[0]):
+                if group.quorum_at is None and is_only_busy(
+                    copy.file, now - group.sent_at, STALL_S
+                ):
+                    continue
                 self._drop(copy, f"lagging behind other replicas for {self._lag_s} s", "slow")
         self._watch_lag()
 
