@@ -81,6 +81,9 @@ class Acceptor:
                 return
             if self._on_accept is not None:
                 self._on_accept()
+            if connections.is_full and not connections.evict():
+                client.close()  # after a mere shutdown, its request could still be read and run
+                continue
             connections.accepted(client, self._loop.create_task(self._connect(client)))
 
     async def _connect(self, client: socket.socket) -> None:

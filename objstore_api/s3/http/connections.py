@@ -131,11 +131,8 @@ class Connections:
         return count >= self._most or count + busy >= self._descriptors
 
     def accepted(self, client: socket.socket, connecting: asyncio.Task[None]) -> None:
-        """At the limit, make room. The new connection is closed only if all others are busy."""
-        is_refused = self.is_full and not self.evict()
+        """Count a socket from before its transport is made."""
         self.connecting[client] = (connecting.get_loop().time(), connecting)
-        if is_refused:
-            _hang_up(client)
 
     def evict(self) -> bool:
         """Close a stalled handshake, or else the longest idle connection."""
@@ -146,17 +143,25 @@ class Connections:
                 "Connection limit reached; closing idle connections", extra={"open": len(self.open)}
             )
         self.write_now()
-        oldest = islice(self.idle, _EVICTION_CANDIDATES)
-        one = next((one for one in oldest if not one.transport.get_write_buffer_size()), None)
         if self.connecting and now - next(iter(self.connecting.values()))[0] > _STALLED_S:
             _hang_up(self.connecting.popitem(last=False)[0])
-        elif one is not None:
+        elif (one := self._longest_idle()) is not None:
             self.gone(one)
             one.transport.abort()
         else:
             return False
         metrics.connections_evicted.add()
         return True
+
+    def _longest_idle(self) -> Connection | None:
+        """One whose client is still receiving a response goes to the back instead."""
+        for one in list(islice(self.idle, _EVICTION_CANDIDATES)):
+            # A TLS transport does not report the buffer below it, which fills after the kernel's.
+            transport = one.transport
+            if not (unsent.size(transport) if one.is_tls else transport.get_write_buffer_size()):
+                return one
+            self.idle.move_to_end(one)
+        return None
 
     def came(self, one: Connection) -> None:
         """A connection has been made."""
