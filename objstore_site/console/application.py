@@ -126,11 +126,9 @@ class Console:
             return problems.response_for(error)
         if self._is_outdated:
             return problems.response_for(OutdatedDatabase())
-        environ = exchange.environ(content, size)
-        return await self._in_thread(self._run_django, environ, transfers.current.get())
+        return await self._in_thread(self._run_django, exchange.environ(content, size))
 
-    def _run_django(self, environ: dict[str, Any], transfer: transfers.Transfer | None) -> Response:
-        transfers.current.set(transfer)
+    def _run_django(self, environ: dict[str, Any]) -> Response:
         response = self._django(environ, lambda *_: None)
         if isinstance(response, Download):
             response.detach()
@@ -170,7 +168,13 @@ class Console:
                 await self._in_thread(response.close)
 
     async def _in_thread(self, function: Callable[..., T], *arguments: Any) -> T:
-        return await asyncio.get_running_loop().run_in_executor(self._threads, function, *arguments)
+        transfer = transfers.current.get()
+
+        def run() -> T:
+            transfers.current.set(transfer)  # the thread still has that of its previous request
+            return function(*arguments)
+
+        return await asyncio.get_running_loop().run_in_executor(self._threads, run)
 
 
 async def _admitted(download: Download) -> Response:
@@ -183,6 +187,7 @@ async def _admitted(download: Download) -> Response:
 
 
 async def _stream(response: Response, next_piece: Callable[[], Any], exchange: Exchange) -> None:
+    transfers.begin_stream()
     gone = asyncio.create_task(exchange.disconnected())
     try:
         await exchange.start(response)
