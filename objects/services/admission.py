@@ -32,6 +32,8 @@ async def admit(
     """
     found = who.found or await _limits(store, who, bucket)
     transfer, party = transfers.current.get(), found.caller or found.bucket
+    if operation is not None and operation in _OPEN_TO_STRANGERS:
+        party = found.caller
     if transfer is not None and party is not None:
         transfer.owner = party.tenant_id.int
     if operation is not None and not _is_left_to_service(found, who, operation):

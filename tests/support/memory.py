@@ -16,7 +16,7 @@ def budget_of(size_bytes, loop=None):
 
 
 def is_whole(made):
-    pools = (made.transfers, made.writes, made.reads, made.uploads)
+    pools = (made.transfers, made.writes, made.reads, made.uploads, made.documents)
     return not made.receiving and not any(pool.used or pool.queued for pool in pools)
 
 

@@ -35,7 +35,7 @@ from objstore_core.base.errors import (
     StorageFull,
     StoreError,
 )
-from objstore_core.base.io import progress
+from objstore_core.base.io import progress, transfers
 from objstore_core.base.io.streams import PIECE, Body, Whole
 from objstore_core.base.io.tar_reader import TarReader
 from objstore_core.base.io.unannounced import Spool
@@ -65,6 +65,7 @@ async def unpack(
 
     The digests of `draft` are the archive's, and the rest applies to each object.
     """
+    await transfers.admit(2 * PIECE)  # now, or load could refuse an entry after others were stored
     with _slot(), closing(await asyncio.to_thread(Spool, store.config.home / "tmp")) as spool:
         etag = await _receive(store, body, draft, spool)
         # The request's own look-up may be old, and no commit would check it again.

@@ -16,6 +16,7 @@ _POOLS = {
     "requests": "A turn among the requests at work",
     "transfers": "Memory to start a transfer",
     "uploads": "A turn among the fast uploads",
+    "documents": "A turn among the unauthenticated documents",
     "writes": "Memory to write to the drives",
     "reads": "Memory to read from the drives",
 }

@@ -158,7 +158,8 @@ class Budget:
 
     `transfers` has the little that each transfer holds from start to end, `writes` the buffers of
     uploads on their way to the drives, and `reads` the windows of fast downloads. `uploads` counts
-    the large uploads that are not known to be slow.
+    the large uploads that are not known to be slow. `documents` limits how much of `transfers`
+    unauthenticated clients can reserve by announcing a body that is read whole.
     """
 
     def __init__(self, size_bytes: int, settings: Config) -> None:
@@ -167,6 +168,9 @@ class Budget:
         self.writes, self.reads = Pool("writes", writes), Pool("reads", reads)
         self.transfers = Pool("transfers", size_bytes - writes - reads, _queue_length(size_bytes))
         self.uploads = Pool("uploads", _MAX_FAST_UPLOADS, _MIN_QUEUED, counts_bytes=False)
+        self.documents = Pool(
+            "documents", self.transfers.size // 4, _MIN_QUEUED, counts_bytes=False
+        )
         self.queue_timeout_s = settings.s3.queue_timeout_s
         # When an upload that holds write buffers last made progress.
         self.written_at = 0.0

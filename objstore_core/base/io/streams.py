@@ -91,8 +91,9 @@ async def read_all(body: Body, limit: int) -> bytes:
         return body.content
     if body.length is not None and body.length > limit:
         raise EntityTooLarge(max_size_allowed=limit)
-    if (expected := limit if body.length is None else body.length) > SMALL:
-        await transfers.admit(2 * expected)  # the pieces, and then their copy
+    expected = limit if body.length is None else body.length
+    if expected > SMALL and (transfer := transfers.current.get()) is not None:
+        await transfer.admit_document(2 * expected)  # the pieces, and then their copy
     gathered: list[bytes] = []
     size = 0
     while piece := await body.read():

@@ -53,8 +53,8 @@ class Transfer:
     """Current in the request's task until `close`. It gives up its slot once it holds memory."""
 
     __slots__ = (
-        "_admitted", "_awaited_slot", "_is_closed", "_slots", "_whole", "flow", "has_slot",
-        "may_queue", "owner", "queued_s",
+        "_admitted", "_awaited_slot", "_document", "_is_closed", "_slots", "_whole", "flow",
+        "has_slot", "may_queue", "owner", "queued_s",
     )  # fmt: skip
 
     def __init__(self, slots: Pool | None, flow: Flow | None) -> None:
@@ -65,6 +65,7 @@ class Transfer:
         self._is_closed = self.has_slot = False
         self._slots = slots
         self._admitted: Reservation | None = None
+        self._document: Reservation | None = None
         self._whole: Reservation | None = None
         self._awaited_slot: Reservation | None = None
         if slots is not None and slots.used < slots.size and not slots.queued:
@@ -80,7 +81,7 @@ class Transfer:
         self.queued_s += monotonic() - began
 
     async def admit(self, size_bytes: int) -> None:
-        """Wait for memory, or raise `Overloaded`. Only a request's first call reserves any."""
+        """Wait for memory, or raise `Overloaded`. A later call can only raise the amount."""
         if self.try_admit(size_bytes) or not self.may_queue:
             return
         self.may_queue = False
@@ -90,6 +91,12 @@ class Transfer:
             taken.release()
         else:
             self._admitted = taken
+
+    async def admit_document(self, size_bytes: int) -> None:
+        """`admit` for a body that is read whole, possibly before its sender is known."""
+        if self.owner is None and self.is_refusable and self._document is None:
+            self._document = await self.wait_for(budget.current().documents, size_bytes)
+        await self.admit(size_bytes)
 
     @property
     def is_refusable(self) -> bool:
@@ -109,12 +116,16 @@ class Transfer:
 
     def try_admit(self, size_bytes: int) -> bool:
         """`admit` without waiting. A request that gets no memory keeps its slot."""
-        if self._admitted is None and not self._is_closed:
-            size_bytes += _TLS_BYTES * self.flow.is_tls
+        if self._is_closed:
+            return True
+        size_bytes += _TLS_BYTES * self.flow.is_tls
+        if self._admitted is None:
             self._admitted = budget.current().transfers.try_take(size_bytes, self.owner)
             if self._admitted is None:
                 return False
             self.release_slot()
+        elif size_bytes > self._admitted.amount:
+            self._admitted.resize(size_bytes)  # an overdraft delays only new requests
         return True
 
     def try_hold(self, size_bytes: int) -> bool:
@@ -146,6 +157,8 @@ class Transfer:
             self._admitted.release()
         if self._whole is not None:
             self._whole.release()
+        if self._document is not None:
+            self._document.release()
         current.set(None)
 
 

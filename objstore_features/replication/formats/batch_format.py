@@ -14,7 +14,7 @@ import msgspec
 from msgspec import Meta
 
 from objstore_core.base.errors import BadDigest, IncompleteBody, InvalidArgument, StoreError
-from objstore_core.base.io.streams import Body
+from objstore_core.base.io.streams import Body, read_all
 
 MAX_ITEMS = 64
 MAX_BODY_BYTES = 2 << 20
@@ -75,10 +75,7 @@ async def decode(body: Body, index_sha256: str) -> list[Item]:
     """Read and split a batch. The items' own bodies are left for `framing.decode` to check."""
     if body.length is None or body.length > MAX_BODY_BYTES:
         raise InvalidArgument(f"A batch needs a Content-Length of at most {MAX_BODY_BYTES}.")
-    pieces = []
-    while piece := await body.read():
-        pieces.append(bytes(piece))
-    data = b"".join(pieces)
+    data = await read_all(body, MAX_BODY_BYTES)
     offset = 4 + int.from_bytes(data[:4])
     if hashlib.sha256(data[4:offset]).hexdigest() != index_sha256:
         raise BadDigest("The batch's index is not the one that was signed.")

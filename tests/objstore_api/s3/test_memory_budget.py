@@ -5,6 +5,7 @@ import errno
 import hashlib
 import random
 import socket
+import tarfile
 from contextlib import asynccontextmanager, closing
 
 import pytest
@@ -173,6 +174,45 @@ def test_large_requests_wait_for_a_full_pool_or_are_refused_before_their_body(ru
         assert await port.holds("small", b"abc")
         others.release()
         assert b" 200 " in await queued
+
+    run(scenario)
+
+
+def test_an_archive_is_refused_before_any_entry_is_stored(run):
+    archive = b""
+    for name, size in (("small", 512), ("large", 128 << 10)):
+        entry = tarfile.TarInfo(name)
+        entry.size = size
+        archive += entry.tobuf() + CONTENT[:size]
+
+    async def scenario(port):
+        others = port.budget.transfers.try_take(port.budget.transfers.size)
+        port.budget.queue_timeout_s = 0
+        headers = [("x-amz-meta-snowball-auto-extract", "true")]
+        assert b" 503 " in await port.put("all.tar", archive + bytes(1024), headers=headers)
+        others.release()
+        async with port.request("HEAD", "small") as (reader, _):
+            assert b" 404 " in await head_of(reader)
+
+    run(scenario)
+
+
+def test_documents_that_strangers_only_announce_leave_room_for_transfers(run, api, bucket):
+    assert api.s3("PUT", f"/{bucket}?acl", b"", {"x-amz-acl": "public-read"}).status == 200
+
+    async def scenario(port):
+        head = (
+            f"POST /{port.bucket}?delete HTTP/1.1\r\nHost: 127.0.0.1\r\n"
+            f"Content-MD5: {'A' * 22}==\r\nContent-Length: {3 * MIB}\r\n\r\n"
+        )
+        budget, writers = port.budget, [(await port.connect())[1] for _ in range(5)]
+        for writer in writers:
+            writer.write(head.encode())
+        await until(lambda: budget.transfers.queued or budget.documents.queued == 4)
+        assert budget.transfers.used == 6 * MIB
+        assert b" 200 " in await port.put("key", CONTENT[:MIB])
+        for writer in writers:
+            writer.close()
 
     run(scenario)
 

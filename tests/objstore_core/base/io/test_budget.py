@@ -3,12 +3,14 @@
 import asyncio
 import random
 from contextlib import closing, suppress
+from unittest.mock import AsyncMock
 
 import pytest
 
 from objstore_core.base.errors import Overloaded
 from objstore_core.base.io import transfers, window
 from objstore_core.base.io.budget import Pool
+from objstore_features.replication.formats import batch_format
 from tests.support.memory import budget_of, is_whole
 from tests.support.peer import turns
 
@@ -94,6 +96,27 @@ async def test_an_admitted_transfer_gives_up_its_slot_and_reserves_once():
         await transfer.admit(100)  # as a task would that outlives the request
 
         assert is_whole(budget)
+
+
+async def test_an_admitted_request_that_needs_more_is_charged_without_waiting():
+    with budget_of(48 << 20) as budget:
+        with closing(transfers.Transfer(None, None)):
+            for size in (100, 48 << 20, 100):
+                await transfers.admit(size)
+            assert budget.transfers.used == 48 << 20
+
+        assert is_whole(budget)
+
+
+async def test_a_batch_of_replicas_is_admitted_before_it_is_read():
+    body = AsyncMock(length=1 << 20, read=AsyncMock(return_value=b""))
+    with budget_of(48 << 20) as budget, closing(transfers.Transfer(None, None)):
+        budget.transfers.try_take(budget.transfers.size)
+        budget.queue_timeout_s = 0
+        with pytest.raises(Overloaded):
+            await batch_format.decode(body, "")
+
+    body.read.assert_not_called()
 
 
 async def test_a_window_follows_the_clients_speed_and_the_budget(monkeypatch):
