@@ -68,7 +68,7 @@ class Fanout:
                 )
                 stalled_s = 0.0 if ready else stalled_s + self._grace_s
                 if stalled_s >= STALL_S and self._is_busy(running.values(), done, stalled_s):
-                    progress.advance()
+                    progress.extend()
                 elif not ready and (done >= self._quorum or stalled_s >= STALL_S):
                     blame = "lagging behind other drives"
                     break

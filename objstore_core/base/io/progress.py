@@ -23,6 +23,12 @@ def advance() -> None:
         watched.since = monotonic()
 
 
+def extend() -> None:
+    """`advance` for a task beside the request's own, which must not end a `pause`."""
+    if (watched := _current.get()) is not None:
+        watched.since = max(watched.since, monotonic())
+
+
 def pause() -> None:
     """Stop the time-out of the current request until the next `advance`."""
     if (watched := _current.get()) is not None:

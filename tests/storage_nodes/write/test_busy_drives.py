@@ -21,7 +21,7 @@ async def test_only_a_busy_drive_is_waited_for(monkeypatch, last_flush, most, su
     file.flushes._last_at, waits = last_flush, iter(range(10, -1, -1))
     monkeypatch.setattr(fanout, "STALL_S", 0.002)
     monkeypatch.setattr(flushes, "MAX_TIMEOUTS", most)
-    monkeypatch.setattr(fanout.progress, "advance", lambda: next(waits, 0) or released.set())
+    monkeypatch.setattr(fanout.progress, "extend", lambda: next(waits, 0) or released.set())
     files = fanout.Fanout([file], quorum=1, grace_s=0.001, on_bad=lambda *why: blamed.append(why))
 
     (outcome,) = await asyncio.gather(files.run(lambda *_: released.wait()), return_exceptions=True)
