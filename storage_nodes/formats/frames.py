@@ -94,7 +94,8 @@ def pack(content: Buffer, segment: UUID, frame_bytes: int) -> bytearray:
         stored += compressor.compress(view[start : start + frame_bytes])
         offsets.append(len(stored))
     table = header + struct.pack(f"<{len(offsets)}I", *offsets)
-    stored[: offsets[0]] = table + _checksum(table, segment)
+    stored[: offsets[0]] = index = table + _checksum(table, segment)
+    stored += index + header
     return stored
 
 

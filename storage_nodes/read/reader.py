@@ -23,9 +23,10 @@ from storage_nodes.formats.pack_format import RECORD_HEADER, SegmentRecords, rec
 from storage_nodes.formats.shard_file import HEADER_SIZE
 from storage_nodes.formats.shard_name import ShardName, first_copy
 from storage_nodes.located import Located
+from storage_nodes.policy import policy
 from storage_nodes.read import page_cache
 from storage_nodes.read.damage import SLOW_S, Damage
-from storage_nodes.read.race import Pace
+from storage_nodes.read.race import Pace, first_answers
 from storage_nodes.read.remote import RemoteReads, is_remote
 from storage_nodes.read.shard_reads import OpenShard, ShardReads
 from storage_nodes.read.window import Rows, Window, striping_of
@@ -278,10 +279,26 @@ class Reader:
     def _window(self, located: Located, *, is_fresh: bool = False) -> Window:
         return Window(located, self.shards, self._rows, self._damage, self._pace, is_fresh=is_fresh)
 
+    async def _unpacked(self, window: Window, start: int, stop: int) -> Buffer:
+        located = window.located
+        try:
+            return await self._compressed.read(located, start, stop, window.coded)
+        except NotEnoughShards:
+            if located.record_size is None or policy(located.policy).needed > 1:
+                raise
+        # A record has its own checksums, so it can outlive its copy's footer or a part of a block.
+        salvage = partial(self._compressed.salvage, located, start, stop)
+        attempts = (
+            (index, partial(salvage, partial(window.unverified, index)))
+            for index, drive in enumerate(located.drives)
+            if drive
+        )
+        return next(iter((await first_answers(1, attempts, pace=self._pace)).values()))
+
     async def _through(self, window: Window, start: int, stop: int) -> bytes:
         located = window.located
         if located.stored_size:
-            return bytes(await self._compressed.read(located, start, stop, window.coded))
+            return bytes(await self._unpacked(window, start, stop))
         size = located.record_size
         if size is None:
             return await window.coded(located.offset + start, located.offset + stop)

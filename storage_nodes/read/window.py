@@ -5,7 +5,7 @@ finding out that a location is stale. Not here: the quick way for what lies in t
 (`reader`), records.
 
 Promise: bytes of coded segments come out verified against their shard's checksums; those of copies
-as the given `check` accepts them.
+as the given `check` accepts them. The one exception is `unverified`.
 """
 
 import asyncio
@@ -109,6 +109,11 @@ class Window:
             blocks[at][offset - low : offset - low + length]
             for at, (_, offset, length, low, _) in enumerate(pieces)
         )
+
+    async def unverified(self, index: int, start: int, stop: int) -> bytes:
+        """[start, stop) of one shard's payload, which the caller must verify."""
+        shard = await self._shards.opened(self._name(index), self.located.drives[index])
+        return await shard.reader.read(HEADER_SIZE + start, stop - start)
 
     def drop(self) -> None:
         """Let go of what is still being read."""

@@ -24,6 +24,7 @@ def test_the_golden_shard_describes_itself_and_unpacks():
     assert header.pack() == file[:HEADER_SIZE]
     assert (header.needed, header.parity, header.unpacked_size) == (1, 2, len(CONTENT))
     assert stored == (GOLDEN / "frames-1").read_bytes()
+    assert stored.endswith(stored[: frames.index_length(stored)] + stored[: frames.HEADER_SIZE])
     assert frames.unpack(stored, header.name.segment) == CONTENT
 
 

@@ -255,6 +255,28 @@ def test_rot_in_the_only_copy_fails_the_read_and_spares_distant_objects(bench, d
     bench.assert_reads(pack.payloads)
 
 
+@pytest.mark.parametrize("policy", ["rep-1", "rep-3"])
+@pytest.mark.parametrize(
+    ("at", "lost"),
+    [(HEADER_SIZE, [0]), (HEADER_SIZE + 40_960, [1]), (-512, [])],
+    ids=["index", "block of the index", "footer"],
+)
+def test_a_bad_sector_in_the_last_copy_loses_only_its_frames(bench, drives, policy, at, lost):
+    pack = bench.pack(policy, [50_000] * 8)
+    compress_all()
+    row = layouts.segment(pack.id)
+    *others, last = row.drives
+    drives.lose(*others)
+    drives.file(last, row.id, row.epoch, len(others))[at : at + 512 or None] = bytes(512)
+
+    for number, (version, body) in enumerate(pack.payloads.items()):
+        if number in lost:
+            with pytest.raises(NotEnoughShards):
+                bench.assert_reads({version: body})
+        else:
+            bench.assert_reads({version: body})
+
+
 @pytest.mark.parametrize("policy", POLICIES)
 def test_random_ranges_read_back_while_segments_are_rewritten(bench, monkeypatch, policy):
     """Streams stay open across the jobs, which delete the files that they began with."""
