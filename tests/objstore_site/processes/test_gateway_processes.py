@@ -22,7 +22,7 @@ from tests.support.nodes import wait_until
 # What a worker serves here: its own process id; `/slow` after it has said so on standard output.
 _PROGRAM = r"""
 import asyncio, os, sys
-from types import SimpleNamespace
+from objstore_core.base.config import Config
 from objstore_site.processes import gateway
 
 class Application:
@@ -46,9 +46,7 @@ class Application:
         await send({"type": "http.response.start", "status": 200, "headers": headers})
         await send({"type": "http.response.body", "body": body})
 
-s3 = SimpleNamespace(host="127.0.0.1", port=0, workers=2, backlog=16, keep_alive_s=60.0,
-                     idle_timeout_s=60.0)
-config = SimpleNamespace(s3=s3, proxy=SimpleNamespace(trusted=()))
+config = Config.from_env({"OBJSTORE_S3_WORKERS": "2"})
 if "patient" in sys.argv:
     # Whoever dies after the first died young, and is replaced in an hour.
     gateway.AGAIN_AFTER_S = gateway.LONGEST_AGAIN_AFTER_S = gateway.SETTLED_AFTER_S = 3600.0
