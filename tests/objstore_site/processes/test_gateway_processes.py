@@ -50,7 +50,7 @@ config = Config.from_env({"OBJSTORE_S3_WORKERS": "2"})
 if "patient" in sys.argv:
     # Whoever dies after the first died young, and is replaced in an hour.
     gateway.AGAIN_AFTER_S = gateway.LONGEST_AGAIN_AFTER_S = gateway.SETTLED_AFTER_S = 3600.0
-listener = gateway._listen(config.s3.host, config.s3.port, config.s3.backlog)
+listener = gateway._listen(config.s3.host, 0, config.s3.backlog)
 print(listener.getsockname()[1], flush=True)
 gateway._Parent(config, gateway._Listener(None, [listener]), Application(), config.s3.workers).run()
 """
