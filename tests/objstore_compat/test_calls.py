@@ -109,6 +109,7 @@ async def test_a_stream_reads_with_and_without_an_executor():
 @pytest.mark.parametrize("release", ["0.3.0", "0.4.0"])
 def test_a_channel_writes_to_the_open_file(release, by_keyword):
     slot, find, secret = Mock(uuid=uuid4()), Mock(), bytes(32)
+    slot.buffers.reserve = lambda length: length
     last, place = {
         "0.3.0": ({"find_file": find}, "handle"),
         "0.4.0": ({"drive_id": slot.uuid, "files": Mock(find=find)}, (slot.uuid, "handle")),

@@ -12,7 +12,6 @@ from collections.abc import AsyncIterator
 from typing import Protocol
 
 from objstore_core.base.errors import EntityTooLarge
-from objstore_core.base.io import transfers
 
 PIECE = 1 << 20
 # A body up to this size is read into memory before anything else is done with it.
@@ -91,6 +90,8 @@ async def read_all(body: Body, limit: int) -> bytes:
         return body.content
     if body.length is not None and body.length > limit:
         raise EntityTooLarge(max_size_allowed=limit)
+    from objstore_core.base.io import transfers  # noqa: PLC0415  short commands load no metrics
+
     expected = limit if body.length is None else body.length
     if expected > SMALL and (transfer := transfers.current.get()) is not None:
         await transfer.admit_document(2 * expected)  # the pieces, and then their copy
