@@ -9,7 +9,7 @@ from __future__ import annotations
 from importlib import import_module
 from typing import Protocol, cast
 
-# Raise this, and its copy in c/module.c, when a function changes: a checkout may have an older build.
+# Raise this, and its copy in c/module.c, when a function changes: a checkout may have an old build.
 INTERFACE = 1
 PORTABLE, AVX2, AVX512 = range(3)
 

@@ -162,8 +162,8 @@ def _split(pieces: Iterable[bytes]) -> Iterator[bytes]:
     for piece in pieces:
         buffer += piece
         while len(buffer) >= size:
-            yield bytes(buffer[: size])
-            del buffer[: size]
+            yield bytes(buffer[:size])
+            del buffer[:size]
     if buffer:
         yield bytes(buffer)
 
