@@ -11,6 +11,7 @@ import sys
 from collections.abc import Awaitable, Callable, Coroutine
 from contextlib import suppress
 from importlib import import_module
+from time import monotonic
 from typing import Any
 
 import uvicorn
@@ -54,7 +55,25 @@ class Connection(H11Protocol):
     def connection_made(self, transport: asyncio.Transport) -> None:  # type: ignore[override]
         super().connection_made(transport)
         unsent.limit(transport, _UNSENT_BYTES)
+        self._used_at = monotonic()
         self._check_progress(None)
+        if len(self.connections) >= CONNECTIONS:
+            self._evict_longest_idle()
+
+    def on_response_complete(self) -> None:
+        self._used_at = monotonic()
+        super().on_response_complete()
+
+    def _evict_longest_idle(self) -> None:
+        others = [
+            one for one in self.connections if isinstance(one, Connection) and one is not self
+        ]
+        for one in sorted(others, key=lambda one: one._used_at):
+            if (not one.cycle or one.cycle.response_complete) and not unsent.size(one.transport):
+                self.connections.discard(one)
+                one.transport.abort()
+                metrics.connections_evicted.add()
+                return
 
     def connection_lost(self, exc: Exception | None) -> None:
         self._timer.cancel()

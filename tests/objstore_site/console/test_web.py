@@ -154,3 +154,21 @@ async def test_a_client_that_never_finishes_its_headers_is_disconnected(monkeypa
             lambda: web.Connection(settings, ServerState(), {}), ours
         )
         assert await asyncio.to_thread(theirs.recv, 1) == b""
+
+
+async def test_at_the_limit_the_longest_idle_connection_makes_room(monkeypatch):
+    monkeypatch.setattr(web, "CONNECTIONS", 3)
+    settings, state = uvicorn.Config(lambda *_: None, log_config=None), ServerState()
+    pairs, transports = [socket.socketpair() for _ in range(3)], []
+
+    for ours, _ in pairs:
+        transport, _ = await asyncio.get_running_loop().connect_accepted_socket(
+            lambda: web.Connection(settings, state, {}), ours
+        )
+        transports.append(transport)
+
+    assert [one.is_closing() for one in transports] == [True, False, False]
+    for transport, (_, theirs) in zip(transports, pairs, strict=True):
+        transport.close()
+        theirs.close()
+    await asyncio.sleep(0)
