@@ -36,6 +36,6 @@ def refuse_unusable_sftp(config: Config) -> None:
     if config.sftp.port is None:
         return
     if find_spec("asyncssh") is None:
-        raise ConfigurationError("SFTP needs its extra: pip install 'objstore[sftp]'")
+        raise ConfigurationError("SFTP needs its extra: run pip install '.[sftp]' in the clone.")
     if (file := config.sftp.host_key_file) and not os.access(file, os.R_OK):
         raise ConfigurationError(f"The SFTP host key {file} cannot be read.")
