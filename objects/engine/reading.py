@@ -152,7 +152,7 @@ async def open_stored(store: Store, version: VersionView, part: ByteRange | None
         except BaseException:
             await stream.close()
             raise
-    if not version.locations and version.stored_size > CHUNK_BYTES:
+    if version.size > PIECE_BYTES and not version.locations:
         await transfers.admit(_held_bytes(version))  # a tier is read in whole chunks
     whole = await read_whole(store, version, start, stop)
     if part is None and is_cached:
