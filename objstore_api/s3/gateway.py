@@ -162,15 +162,7 @@ class Gateway:
                 headers = self._headers(call, reply, incoming)
                 self._admitted(call, client_s + transfer.queued_s, None)
             except Exception as why:
-                error = unexpected(why)
-                if isinstance(error, Overloaded):
-                    metrics.rate_rejected.add()
-                elif not isinstance(error, RateLimited):
-                    self._admitted(call, client_s + transfer.queued_s, error)
-                if error is not why:
-                    log.exception("request failed", extra={"request_id": call.request_id})
-                if denials.is_denial(error):
-                    error = await self._audited(call, error)
+                error = await self._record_failure(call, why, client_s + transfer.queued_s)
                 transfer.close()
                 reply = await self._error_reply(call, error, incoming, receive)
                 headers = self._headers(call, reply, incoming)
@@ -190,22 +182,7 @@ class Gateway:
             log.warning("answer broken off", extra={"request_id": call.request_id, "why": str(why)})
         finally:
             transfer.close()
-            if incoming is not None:
-                call.bytes_in = incoming.received
-                if call.bytes_in and call.operation.name in _UPLOADS:
-                    # The declared length is unknown only if the request failed before its handler.
-                    size = call.body.length or 0
-                    self.write_health.record(error, is_large=size >= self._large_from)
-            self._inflight -= 1
-            let_go(call)
-            bucket = call.found.bucket if hasattr(call, "found") else None
-            self._accounting.add(call, bucket, status, error, self._inflight)
-            if bucket is not None and is_logged(bucket):
-                bucket_log.log_request(self._store, bucket, call, status, error, reply)
-            if error is not None:
-                error.__traceback__ = (
-                    None  # its frames hold it, and so would stay with their buffers
-                )
+            self._finish(call, incoming, reply, status, error)
 
     async def refuse(self, scope: Scope, receive: Receive, send: Send) -> None:
         """Answer what is no HTTP, or too much of it: the scope's `status` is 400 or 431."""
@@ -279,6 +256,43 @@ class Gateway:
             call.operation = query_api.OPERATION
         else:
             call.operation = self._find(call.method, level, call.query, call.headers)
+
+    async def _record_failure(self, call: Call, why: Exception, waited_s: float) -> StoreError:
+        """Count, log and audit a failed request. Returns the error that its client gets."""
+        error = unexpected(why)
+        if isinstance(error, Overloaded):
+            metrics.rate_rejected.add()
+        elif not isinstance(error, RateLimited):
+            self._admitted(call, waited_s, error)
+        if error is not why:
+            log.exception("request failed", extra={"request_id": call.request_id})
+        if denials.is_denial(error):
+            error = await self._audited(call, error)
+        return error
+
+    def _finish(
+        self,
+        call: Call,
+        incoming: Incoming | None,
+        reply: Reply | None,
+        status: int,
+        error: StoreError | None,
+    ) -> None:
+        """Account for a request that has ended in any way, and break its reference cycles."""
+        if incoming is not None:
+            call.bytes_in = incoming.received
+            if call.bytes_in and call.operation.name in _UPLOADS:
+                # The declared length is unknown only if the request failed before its handler.
+                size = call.body.length or 0
+                self.write_health.record(error, is_large=size >= self._large_from)
+        self._inflight -= 1
+        let_go(call)
+        bucket = call.found.bucket if hasattr(call, "found") else None
+        self._accounting.add(call, bucket, status, error, self._inflight)
+        if bucket is not None and is_logged(bucket):
+            bucket_log.log_request(self._store, bucket, call, status, error, reply)
+        if error is not None:
+            error.__traceback__ = None
 
     def _admitted(self, call: Call, client_s: float, error: StoreError | None) -> None:
         """Count a request that no limit refused. The time of a small one shows the store's load."""

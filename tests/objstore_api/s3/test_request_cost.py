@@ -17,7 +17,7 @@ from objstore_core.base.io import bridge
 from objstore_core.base.isolation import PACKAGES
 
 # Calls of our own functions, for the root's key and for a user's.
-CALLS = {("PUT", "root"): 190, ("GET", "root"): 132, ("PUT", "user"): 194, ("GET", "user"): 135}
+CALLS = {("PUT", "root"): 191, ("GET", "root"): 133, ("PUT", "user"): 195, ("GET", "user"): 136}
 # Statements that PostgreSQL executes, including those inside functions.
 # A single row has more of them than a batch, but simpler ones.
 STATEMENTS = {("PUT", "batch"): 4, ("PUT", "lone"): 9, ("GET", "lone"): 1}
