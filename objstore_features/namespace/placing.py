@@ -21,7 +21,7 @@ from objstore_features.namespace import membership, reconcile, resolving
 from objstore_features.namespace.directory import names
 from objstore_features.namespace.failover import plan
 from objstore_features.namespace.membership import Membership
-from objstore_features.namespace.mirror import copies, mirrors, roles, settings, ties
+from objstore_features.namespace.mirror import copies, mirrors, replicas, roles, settings, ties
 from objstore_features.namespace.models import Mirror
 from objstore_features.namespace.transport import calls
 from objstore_features.namespace.transport.calls import operation
@@ -176,6 +176,7 @@ def _require_other_cell(here: Membership, bucket: Bucket, cell: str) -> None:
     exported = settings.export(bucket)
     if missing := calls.call(here, cell, copies.check_settings.__name__, bucket_settings=exported):
         raise InvalidBucketState(f"The cell {cell} lacks {', '.join(missing)}. Add that first.")
+    replicas.require_no_conflict(here, bucket, cell)
 
 
 def _require_drives(here: Membership, bucket: Bucket, cell: str) -> None:

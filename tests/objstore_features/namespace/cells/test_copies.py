@@ -170,6 +170,9 @@ def test_deletes_that_replication_has_not_sent_are_sent_by_the_new_home(east, we
         west.rest("PUT", f"buckets/{bucket}/replication", json={"rules": [rule]})
         version = put(west, bucket, "k")
         west.wait(lambda: read(east.s3, target, "k") == b"data", "the replica")
+        for method, what in (("PUT", "standby"), ("POST", "move")):
+            refusal = west.rest(method, f"buckets/{bucket}/{what}", 409, json={"cell": east.name})
+            assert f"{target} in the cell east shares replicated versions" in refusal.text
         link.refused.add(str(west.store.home))
         west.s3.delete_object(Bucket=bucket, Key="k", VersionId=version)
         add_standby(bucket, west, east)
