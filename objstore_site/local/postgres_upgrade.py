@@ -3,7 +3,6 @@
 from __future__ import annotations
 
 import os
-import re
 import shutil
 import signal
 import subprocess
@@ -124,20 +123,26 @@ def _run_pg_upgrade(old: EmbeddedPostgres, new: EmbeddedPostgres, major: int) ->
     if done.returncode:
         old.stop()
         new.stop()
-        last_lines = "\n".join(done.stdout.strip().splitlines()[-12:])
-        cause = _describe_restore_error(new.data, old_programs, program.parent) or last_lines
+        cause = describe_failure(done.stdout, new.data)
+        if "pg_restore: error: could not execute query" in cause:
+            cause += _release_hint(old_programs, program.parent)
         raise Complaint(f"pg_upgrade failed, and the database is unchanged:\n{cause}")
 
 
-def _describe_restore_error(data: Path, old_programs: Path, new_programs: Path) -> str:
-    """pg_upgrade only names the log with the error, which is deleted with the workspace."""
-    for log in data.glob("pg_upgrade_output.d/*/log/pg_upgrade_dump_*.log"):
-        if error := re.search(r"^pg_restore: error: .*", log.read_text(errors="replace"), re.M):
-            old, new = (
-                programs.version_text(to / "postgres") for to in (old_programs, new_programs)
-            )
-            return (
-                f"{error[0]}\nIf PostgreSQL {new} was released before {old}, it may not understand"
-                f" that schema. {new_programs} then needs a later minor release."
-            )
-    return ""
+def describe_failure(output: str, data: Path) -> str:
+    """The end of the log that pg_upgrade names, which is deleted with the workspace."""
+    for log in sorted(data.glob("pg_upgrade_output.d/*/log/*.log")):
+        if f'{log.name}"' in output:
+            output = log.read_text(errors="replace")
+            break
+    lines = output.strip().splitlines()
+    errors = [number for number, line in enumerate(lines) if line.startswith("pg_restore: error:")]
+    return "\n".join(lines[errors[0] :][:12] if errors else lines[-12:])
+
+
+def _release_hint(old_programs: Path, new_programs: Path) -> str:
+    old, new = (programs.version_text(to / "postgres") for to in (old_programs, new_programs))
+    return (
+        f"\nIf PostgreSQL {new} was released before {old}, it may not understand that schema."
+        f" {new_programs} then needs a later minor release."
+    )
