@@ -50,6 +50,8 @@ spec:
         - name: node
           command: [objstore, serve, node, $(POD)]
           resources: {{ toJson .Values.nodes.resources }}
+          # When all pods stop at once, the journal's worker still needs the drives.
+          lifecycle: {preStop: {exec: {command: [sleep, "10"]}}}
           readinessProbe: {httpGet: {path: /health, port: 9101}}
           {{- include "objstore.nodeContainer" . | nindent 10 }}
   volumeClaimTemplates:
