@@ -102,6 +102,8 @@ class FileSystem:
         # Another test's mount namespace may hold the dead file system, and `mount` would reuse it.
         while self._devices() and time.monotonic() < deadline:
             time.sleep(0.1)
+        if self._devices():
+            raise NoPower(f"another mount namespace, such as a container's, holds {self.root}")
         self._mount()
 
     def sync(self) -> None:
