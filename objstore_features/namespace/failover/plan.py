@@ -47,13 +47,16 @@ def describe_copies(home: str) -> dict[str, tuple[str, bool]]:
     roles = dict(BucketDocument.objects.filter(kind=ROLE).values_list("bucket_id", "body"))
     removing = set(Mirror.objects.filter(state="removing").values_list("bucket_id", flat=True))
     backed = set(homed.filter(standby=here.cell).values_list("id", flat=True))
+    holdings = list(Holding.objects.filter(pk__in=homed).exclude(pk__in=removing))
+    # Only automatic failover keeps `lacks_drives_since`.
+    unusable = _without_drives() if holdings and not here.is_armed else set()
     found = {}
-    for holding in Holding.objects.filter(pk__in=homed).exclude(pk__in=removing):
+    for holding in holdings:
         if (role := roles.get(holding.pk, "")) in (STANDBY, FORMER, *_REASONS):
             reason = "its cell has gone back in time" if holding.went_back else holding.lacks
             if role == STANDBY and holding.pk not in backed:
                 reason = "it is not the bucket's standby now, and may be out of date"
-            if here.is_armed and holding.lacks_drives_since:
+            if holding.pk in unusable or (here.is_armed and holding.lacks_drives_since):
                 reason = LACKS_DRIVES
             is_leased = holding.home == home and holding.leased == here.lease_service != ""
             found[str(holding.pk)] = (reason or _REASONS.get(role, ""), is_leased)
@@ -66,9 +69,13 @@ def lacks_drives(bucket_id: str) -> bool:
 
     It checks afresh, because the marks can be a minute old, and manual failover keeps none.
     """
+    return UUID(bucket_id) in _without_drives()
+
+
+def _without_drives() -> set[UUID]:
     from objstore_features.namespace.failover import drive_loss  # noqa: PLC0415 - rarely needed
 
-    return UUID(bucket_id) in drive_loss.Detector().affected()
+    return drive_loss.Detector().affected()
 
 
 @operation

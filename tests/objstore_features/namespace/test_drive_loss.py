@@ -174,11 +174,14 @@ def test_nothing_moves_under_manual_failover(drives, check):
     assert not marked().exists()
 
 
-def test_a_standby_without_drives_is_incomplete_at_once(drives):
+@pytest.mark.parametrize("is_armed", [True, False])
+def test_a_standby_without_drives_is_incomplete_at_once(drives, is_armed):
+    AutoFailover.objects.update(is_armed=is_armed)
     roles.set_role(copy := add_bucket("copy", cell="west", standby="east"), STANDBY)
     for state, reason in (("gone", plan.LACKS_DRIVES), ("active", "")):
         set_state(drives, state)
-        drive_loss.Detector().update()
+        if is_armed:
+            drive_loss.Detector().update()
         assert plan.describe_copies("west")[str(copy.id)][0] == reason
         assert plan.lacks_drives(str(copy.id)) == bool(reason)
 
