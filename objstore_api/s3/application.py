@@ -68,7 +68,7 @@ class Application:
         self._settings = settings
         router = router_of(self._store)
         self._front = Front(self._gateway.serve, S3Routing(settings), router)
-        await router.refresh()
+        await router.start()
         self._following = asyncio.create_task(router.keep_fresh(marks_home=True))
         self._counting = asyncio.create_task(_write_metrics(settings, self._gateway))
         self._recording = asyncio.create_task(self._gateway.activity.run(self._save_activity))

@@ -39,7 +39,7 @@ class Application:
         self._log = AccessLog() if wants_log else None
         self._server = Server(self._store, settings.sftp, keys, Reporter(self._log))
         router = router_of(self._store)
-        await router.refresh()
+        await router.start()
         self._tasks = [
             asyncio.create_task(router.keep_fresh()),
             asyncio.create_task(self._keep_writing_metrics()),

@@ -36,7 +36,7 @@ class Application:
         self._gateway = Gateway(settings, self._store, self._log)
         router = router_of(self._store)
         self._front = Front(self._gateway.serve, SwiftRouting(), router)
-        await router.refresh()
+        await router.start()
         self._tasks = [
             asyncio.create_task(router.keep_fresh()),
             asyncio.create_task(self._keep_writing_metrics()),

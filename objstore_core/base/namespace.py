@@ -16,6 +16,8 @@ class Shared:
     signing_key: bytes
     # The directory has been silent for too long, so this cell refuses requests.
     is_isolated: bool
+    # It has just started, and refuses requests until it has the directory's latest changes.
+    is_catching_up: bool = False
 
 
 @dataclass(frozen=True, slots=True)
@@ -31,7 +33,8 @@ class Forwarded:
 
 # How long a process that serves requests may take to notice a change, before and after joining.
 UNJOINED_POLL_S, POLL_S = 2.0, 0.5
-# The reason that `/ready` gives.
+# The reasons that `/ready` gives.
+CATCHING_UP = "this cell is catching up with the namespace's directory"
 ISOLATED = "this cell has been cut off from the namespace's directory for too long"
 # In the run directory of a home whose store has joined.
 JOINED_FILE = "namespace-joined"

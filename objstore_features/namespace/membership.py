@@ -50,8 +50,10 @@ class Membership:
     version: str
     silent_s: float
     cells: Mapping[str, CellView]
-    # The directory has been silent for longer than the setting allows.
+    # Requests are refused: the directory has been silent for longer than the setting allows, or
+    # the cell `is_catching_up` with it after a start.
     is_isolated: bool
+    is_catching_up: bool = False
     other_secret: bytes | None = field(default=None, repr=False)
     # It has gone back in time, and has not yet learned what happened since.
     is_rejoining: bool = False
@@ -130,7 +132,9 @@ def publish(here: Membership | None) -> None:
         namespace.shared = None
         return
     regions = frozenset(cell.region for cell in here.cells.values())
-    namespace.shared = namespace.Shared(regions, here.key("presigned URLs"), here.is_isolated)
+    is_cut_off = here.is_isolated and not here.is_catching_up
+    signing_key = here.key("presigned URLs")
+    namespace.shared = namespace.Shared(regions, signing_key, is_cut_off, here.is_catching_up)
     # Django signs messages and checks sessions with this key, also those of another cell's users.
     if (shared_key := here.key("console").hex()) != settings.SECRET_KEY:
         # The store's own key stays valid. That of a secret which was rotated does not.

@@ -23,7 +23,7 @@ from objstore_core.base import namespace
 from objstore_core.base.db.pools import MISC
 from objstore_core.base.errors import CellUnavailable, ServiceUnavailable, StoreError
 from objstore_core.base.names import is_bucket_name
-from objstore_features.namespace import membership
+from objstore_features.namespace import catching_up, membership
 from objstore_features.namespace.directory import placement
 from objstore_features.namespace.membership import Membership
 
@@ -63,10 +63,17 @@ class Router:
         self._forgotten: deque[tuple[float, set[Hashable]]] = deque()
         self._version = ""
 
+    async def start(self) -> None:
+        """The first `refresh` of a process that clients connect to."""
+        await self.refresh()
+        if membership.current is not None:
+            await catching_up.begin(membership.current)
+            await self.refresh()
+
     async def refresh(self) -> None:
         """Read the membership again."""
         row = await self.store.lanes.fetch_one(MISC, membership.SNAPSHOT)
-        membership.publish(membership.parse(row[0] if row else None))
+        membership.publish(catching_up.hold_back(membership.parse(row[0] if row else None)))
         self.follow(membership.current)
 
     async def keep_fresh(
@@ -161,6 +168,10 @@ def router_of(store: Store) -> Router:
 
 
 def isolation_error(here: Membership) -> CellUnavailable:
+    if here.is_catching_up:
+        return CellUnavailable(
+            f"The cell {here.cell} has just started, and is catching up with the others. Try again."
+        )
     return CellUnavailable(
         f"The cell {here.cell} has been cut off from the directory for too long to trust its"
         " copy of the identities."

@@ -29,7 +29,7 @@ from objstore_core.base.io import bridge, transfers
 from objstore_core.base.io.progress import StallWatchdog
 from objstore_core.base.observability import metrics
 from objstore_core.base.request_context import RequestContext, acting_as
-from objstore_features.namespace import membership
+from objstore_features.namespace import catching_up, membership
 from objstore_features.namespace.routing import router_of
 from objstore_site.console import forwarding
 from objstore_site.console.cells import Forward
@@ -104,13 +104,20 @@ class Console:
         self._threads.shutdown(cancel_futures=True)
         blocking.close()
 
+    async def enter_namespace(self) -> None:
+        """The first `follow_namespace`."""
+        await self.follow_namespace()
+        if membership.current is not None:
+            await catching_up.begin(membership.current)
+            await self.follow_namespace()
+
     async def follow_namespace(self) -> None:
         """Read this cell's membership again, and whether the database is outdated."""
 
         def refresh() -> None:
             close_old_connections()
             self._is_outdated = holds.refuses_requests()
-            membership.publish(here := membership.load())
+            membership.publish(here := catching_up.hold_back(membership.load()))
             if here is not None:
                 bridge.loop().call_soon_threadsafe(router_of(blocking.store()).follow, here)
 

@@ -122,7 +122,7 @@ def serve_console(config: Config) -> None:
     for number in (signal.SIGTERM, signal.SIGINT):
         signal.signal(number, server.handle_exit)
     try:
-        bridge.run(application.follow_namespace())
+        bridge.run(application.enter_namespace())
         background = [application.history.run(), _keep_following(application.follow_namespace)]
         if activation.sockets:
             background.append(_exit_when_idle(server, config.cluster.idle_s))

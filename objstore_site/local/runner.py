@@ -28,7 +28,7 @@ from objstore_core.base import notices
 from objstore_core.base.config import Config
 from objstore_core.base.config import config as current_config
 from objstore_core.base.errors import OutdatedDatabase
-from objstore_core.base.namespace import ISOLATED, JOINED_FILE
+from objstore_core.base.namespace import CATCHING_UP, ISOLATED, JOINED_FILE
 from objstore_core.base.tls import server_context
 from objstore_site.hosts import membership, remembered
 from objstore_site.local import adoption, credentials, marks
@@ -288,6 +288,8 @@ class Runner:
                 # Only the cell port's process, which starts afterwards, can end that.
                 self.terminal.step("gateway", "refuses requests until it reaches the directory")
                 return ""
+            if CATCHING_UP in reason:
+                self._open_cell_port()
             self._restart_the_dead()
             self._give_up_on_the_hopeless()
             is_late = monotonic() - deadline + READY_WITHIN_S > DEGRADED_AFTER_S

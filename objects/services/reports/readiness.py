@@ -66,6 +66,8 @@ class Readiness:
                 self._asked_at = monotonic()
                 if not self._problems:
                     self._remember_s = _REMEMBER_S
+        if namespace.shared is not None and namespace.shared.is_catching_up:
+            return self._problems or [namespace.CATCHING_UP]
         return self._problems
 
     async def close(self) -> None:

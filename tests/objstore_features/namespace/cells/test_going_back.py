@@ -1,6 +1,8 @@
 """A cell that was restored, rebuilt or rolled back rejoins the others, and does not lead them."""
 
+import json
 import secrets
+import shutil
 
 import pytest
 
@@ -152,6 +154,31 @@ def test_a_delete_at_the_new_home_survives_its_rebuild(east, west):
     wait_until_connected(east, west)
     wait_for_standby(bucket, east, west)
     assert keys_of(east, bucket) == ["kept"]
+
+
+@pytest.mark.parametrize("how", ["start", pytest.param("rebuild", marks=pytest.mark.extended)])
+def test_a_returning_cell_never_serves_a_bucket_that_failed_over(east, west, how):
+    bucket = protected(west, east)
+    version = put(west, bucket, "k", b"before")
+    wait_for_standby(bucket, west, east)
+    west.store.stop()
+    fail_over(west, east, bucket)
+    east.patient.put_object(Bucket=bucket, Key="k", Body=b"after")
+    deny = {"Effect": "Deny", "Principal": "*", "Action": "s3:DeleteObjectVersion"}
+    policy = {"Statement": [deny | {"Resource": f"arn:aws:s3:::{bucket}/*"}]}
+    east.s3.put_bucket_policy(Bucket=bucket, Policy=json.dumps(policy))
+    if how == "rebuild":
+        shutil.rmtree(west.store.home / "postgresql")
+        west.store.manage("rebuild")
+
+    west.store.start()
+
+    assert read(west.patient, bucket, "k") == b"after"
+    refused = error_code(west.patient.delete_object, Bucket=bucket, Key="k", VersionId=version)
+    assert refused == "AccessDenied"
+    west.connect()
+    wait_until_connected(east, west)
+    wait_for_standby(bucket, east, west)
 
 
 @pytest.mark.extended
