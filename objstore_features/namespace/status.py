@@ -251,8 +251,8 @@ def _takeover_problems(here: Membership) -> list[str]:
     if count := Holding.objects.exclude(lacks_drives_since=None).count():
         found.append(
             f"This cell has lost too many drives to serve its copies of {counted(count, 'bucket')}."
-            " See `objstore cluster status`. If the drives are lost for good, replace them, and then"
-            " remove each standby and add it again."
+            " See `objstore cluster status`. If the drives are lost for good, replace them, and"
+            " then remove each standby and add it again."
         )
     return found
 

@@ -35,7 +35,7 @@ from objstore_core.base.io.incoming import Receive
 from objstore_core.base.observability import logs, metrics
 from objstore_core.base.observability.request_log import AccessLog
 from objstore_features.events.listening import hub
-from objstore_features.namespace import front, membership, upkeep
+from objstore_features.namespace import catching_up, front, membership, upkeep
 from objstore_features.namespace.directory import cells, tables
 from objstore_features.namespace.membership import Membership
 from objstore_features.namespace.routing import isolation_error, router_of
@@ -74,6 +74,9 @@ class Application:
         self._router = router_of(self._store)
         await self._store.control(tables.install)
         await self._router.refresh()
+        if membership.current is not None:
+            await catching_up.begin_at_cell_port(self._store, membership.current)
+            await self._router.refresh()
         django_settings.ALLOWED_HOSTS = ["*"]  # the cell that the client reached has checked it
         wants_log = settings.s3.access_log and settings.logs.level in ("debug", "info")
         self._log = AccessLog() if wants_log else None

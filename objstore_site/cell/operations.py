@@ -38,6 +38,7 @@ T = TypeVar("T")
 THREADS = 8
 # Importing them fills `calls.OPERATIONS`.
 _MODULES = (
+    "objstore_features.namespace.catching_up",
     "objstore_features.namespace.commands",
     "objstore_features.namespace.directory.cells",
     "objstore_features.namespace.directory.codes",

@@ -28,7 +28,7 @@ from objstore_core.base import notices
 from objstore_core.base.config import Config
 from objstore_core.base.config import config as current_config
 from objstore_core.base.errors import OutdatedDatabase
-from objstore_core.base.namespace import CATCHING_UP, ISOLATED, JOINED_FILE
+from objstore_core.base.namespace import ISOLATED, JOINED_FILE
 from objstore_core.base.tls import server_context
 from objstore_site.hosts import membership, remembered
 from objstore_site.local import adoption, credentials, marks
@@ -285,11 +285,10 @@ class Runner:
                 self.terminal.step("gateway", "refuses requests")
                 return reason
             if ISOLATED in reason:
-                # Only the cell port's process, which starts afterwards, can end that.
+                # The directory may stay unreachable for long.
                 self.terminal.step("gateway", "refuses requests until it reaches the directory")
                 return ""
-            if CATCHING_UP in reason:
-                self._open_cell_port()
+            self._open_cell_port()  # the gateway of a cell waits for it
             self._restart_the_dead()
             self._give_up_on_the_hopeless()
             is_late = monotonic() - deadline + READY_WITHIN_S > DEGRADED_AFTER_S

@@ -156,7 +156,10 @@ def test_a_delete_at_the_new_home_survives_its_rebuild(east, west):
     assert keys_of(east, bucket) == ["kept"]
 
 
-@pytest.mark.parametrize("how", ["start", pytest.param("rebuild", marks=pytest.mark.extended)])
+@pytest.mark.parametrize(
+    "how",
+    ["start", *(pytest.param(one, marks=pytest.mark.extended) for one in ("rebuild", "together"))],
+)
 def test_a_returning_cell_never_serves_a_bucket_that_failed_over(east, west, how):
     bucket = protected(west, east)
     version = put(west, bucket, "k", b"before")
@@ -170,13 +173,18 @@ def test_a_returning_cell_never_serves_a_bucket_that_failed_over(east, west, how
     if how == "rebuild":
         shutil.rmtree(west.store.home / "postgresql")
         west.store.manage("rebuild")
+    elif how == "together":
+        east.store.stop()
+        east.store.start(wait=False)
 
     west.store.start()
 
     assert read(west.patient, bucket, "k") == b"after"
     refused = error_code(west.patient.delete_object, Bucket=bucket, Key="k", VersionId=version)
     assert refused == "AccessDenied"
-    west.connect()
+    east.store.wait_until_ready()
+    for cell in (east, west):
+        cell.connect()
     wait_until_connected(east, west)
     wait_for_standby(bucket, east, west)
 
