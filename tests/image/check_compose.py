@@ -11,7 +11,7 @@ import pytest
 
 from objstore_site.local import programs
 from tests.image.build import HOST, IMAGE, PODMAN, common_options, podman
-from tests.image.container import inspect, output_of
+from tests.image.container import inspect, output_of, wait_until_whole
 from tests.image.uploads import Uploads, wait_for_page
 from tests.support.local_store import wait_for
 from tests.support.repository import REPOSITORY
@@ -121,7 +121,7 @@ def test_nothing_is_lost_when_each_container_is_killed_and_all_are_replaced(comp
     uploads.add("after the kills")
     uploads.verify()
     compose("exec", "-T", "gateway", "objstore", "jobs", "run", "transition", "--wait")
-    compose("exec", "-T", "gateway", "objstore", "cluster", "verify")
+    wait_until_whole(container("gateway"))
     assert "objstore_" in wait_for_page("http://127.0.0.1:9091/metrics")
     assert "password" in wait_for_page("http://127.0.0.1:9001/")
 

@@ -9,7 +9,7 @@ import yaml
 
 from objstore_site.local import programs
 from tests.image.build import IMAGE, POSTGRES, REDIS, common_options, podman
-from tests.image.container import Container, output_of
+from tests.image.container import Container, output_of, wait_until_whole
 from tests.image.kube import NETWORK, Kube
 from tests.image.uploads import Uploads, wait_for_page
 from tests.support.local_store import wait_for
@@ -92,4 +92,4 @@ def test_an_installation_keeps_its_objects_when_an_upgrade_kills_every_pod(kube)
     after.verify()
     assert [one["Name"] for one in after.s3.list_buckets()["Buckets"]] == ["files", "first", "next"]
     assert "password" in wait_for_page(f"http://{kube.address('s-console-0')}:9001/")
-    output_of("exec", kube.containers["s-gateway-0"], "objstore", "cluster", "verify")
+    wait_until_whole(kube.containers["s-gateway-0"])

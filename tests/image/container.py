@@ -20,6 +20,18 @@ def output_of(*arguments, **options):
     return done.stdout
 
 
+def wait_until_whole(name):
+    """A write during a kill may lack a shard. The store must repair that by itself."""
+    runs = []
+
+    def is_whole():
+        verify = ("objstore", "cluster", "verify", "--no-repair")
+        runs.append(podman("exec", name, *verify, check=False, capture_output=True))
+        return runs[-1].returncode == 0
+
+    wait_for(is_whole, "all shards", within_s=300, tail=lambda: runs[-1].stdout + runs[-1].stderr)
+
+
 def inspect(name):
     return json.loads(output_of("inspect", name))[0]
 
