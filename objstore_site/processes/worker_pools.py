@@ -85,9 +85,11 @@ def run_both(concurrency: int | None) -> int:
         # Another child, the metrics port, may end first.
         pid, status = os.wait()
         ended = next((child for child in children if child.pid == pid), None)
+    code = os.waitstatus_to_exitcode(status)
+    if is_stopping and code == -signal.SIGTERM:
+        code = 0  # the pool was still starting, and had no handler yet
     children.remove(ended)
     stop()
     for child in children:
         child.wait()
-    code = os.waitstatus_to_exitcode(status)
     return code if code >= 0 else 128 - code

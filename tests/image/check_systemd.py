@@ -81,7 +81,9 @@ def assert_survives_kills_and_a_reboot(host, units):
         uploads.add(unit)
         crash(host, unit)
     uploads.verify()
-    host.run(f"{COMMAND}objstore cluster verify")
+    # A write during a kill may lack a shard. The store must repair that by itself.
+    verify = f"{COMMAND}objstore cluster verify --no-repair && echo is-whole || true"
+    wait_for(lambda: "is-whole" in host.run(verify), "all shards", within_s=300)
     assert "password" in wait_for_page("http://127.0.0.1:9001/")
     assert "objstore_" in wait_for_page("http://127.0.0.1:9091/metrics")
 

@@ -42,4 +42,4 @@ def test_a_plain_worker_runs_both_pools_and_ends_with_them(process_environment, 
             worker.kill()
 
     assert not any(child.is_running() for child in children.values())
-    assert ending == "sigterm" or code == 128 + signal.SIGKILL
+    assert code == (0 if ending == "sigterm" else 128 + signal.SIGKILL)
