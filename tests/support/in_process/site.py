@@ -9,6 +9,7 @@ from django.test import Client
 
 from buckets import control
 from objects import blocking
+from objects.access_logs.buffer import LogBuffer
 from objstore_api.s3.gateway import Gateway
 from objstore_api.swift.gateway import Gateway as SwiftGateway
 from objstore_core.base.config import config
@@ -128,6 +129,8 @@ class Site:
 def running_site():
     opening = store_in_memory()
     store, _ = bridge.run(opening.__aenter__())
+    # Tests flush the log themselves. Its timer would write an object in the middle of a later test.
+    store.access_logs = LogBuffer(interval_s=86_400)
     try:
         with patch.object(blocking, "_stores", {}):
             blocking.install(store)
