@@ -135,7 +135,8 @@ def describe_failure(output: str, data: Path) -> str:
         if f'{log.name}"' in output:
             output = log.read_text(errors="replace")
             break
-    lines = output.strip().splitlines()
+    # pg_restore quotes the failed command, which starts with many lines of its own bookkeeping.
+    lines = output.partition("\nCommand was:")[0].strip().splitlines()
     errors = [number for number, line in enumerate(lines) if line.startswith("pg_restore: error:")]
     return "\n".join(lines[errors[0] :][:12] if errors else lines[-12:])
 

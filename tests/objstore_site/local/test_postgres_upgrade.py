@@ -32,5 +32,11 @@ def test_the_log_that_is_named_is_shown(tmp_path, name, text, expected):
     assert len(shown.splitlines()) == 12
 
 
+def test_the_command_that_pg_restore_quotes_is_left_out(tmp_path):
+    error = "pg_restore: error: could not execute query: ERROR:  no\nDETAIL:  why"
+
+    assert describe_failure(f"{error}\nCommand was: \n-- For binary upgrade\n", tmp_path) == error
+
+
 def test_a_failed_check_is_shown_as_it_was_printed(tmp_path):
     assert describe_failure("Checking\nfatal: wrong locale\n", tmp_path).endswith("wrong locale")
