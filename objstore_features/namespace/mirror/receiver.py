@@ -38,6 +38,7 @@ from objstore_features.namespace.mirror import (
     data,
     items,
     readability,
+    replicas,
     tombstones,
     tracking,
 )
@@ -288,8 +289,7 @@ class _Writer:
                 raise OperationAborted("Another run has taken over the mirror.")
             elif outcome.outcome == "taken":
                 raise InvalidRequest(
-                    "Another bucket of that cell has a replica with its version id."
-                    " Choose a cell that has no replicas of this bucket."
+                    f"{replicas.CONFLICT} Choose a cell that has no replicas of this bucket."
                 )
             else:
                 raise refusal(outcome, row)

@@ -17,6 +17,8 @@ from objstore_features.namespace.membership import Membership
 from objstore_features.namespace.transport import calls
 from objstore_features.namespace.transport.calls import operation
 
+# The sender recognizes a conflict by this start of the receiver's error, which 0.4.0 sends too.
+CONFLICT = "Another bucket of that cell has a replica with its version id."
 # A conflict that is not found in this time is reported by the copy's status.
 SEARCH_S = 5.0
 PAGE = 10_000

@@ -38,6 +38,7 @@ from objstore_features.namespace.mirror import (
     mirrors,
     readability,
     receiver,
+    replicas,
     settings,
     settings_merge,
     ties,
@@ -56,6 +57,7 @@ _AT_ONCE = 16
 _LARGE_AT_ONCE = 2
 _LARGE_BYTES = 1 << 20
 _MAX_PIECES = 10_000
+_BLOCKED = "replicas in another bucket of its cell block some of its versions"
 _ADD = """
 INSERT INTO namespace_pending AS p (mirror_id, item_id, kind, key, size, since)
 SELECT %s, id, %s, key, size, coalesce((SELECT last_modified FROM version WHERE id = x.id), now())
@@ -160,6 +162,15 @@ class Sender:
                     retry_at=clock.now() + RETRY_AFTER if error else None, last_error=error
                 )
         Mirror.objects.filter(pk=self.mirror.pk).update(sent=F("sent") + len(batch) - len(failed))
+        was_blocked = _BLOCKED in self.ties
+        if (failed or was_blocked) and self._is_blocked() != was_blocked:
+            self.begin()  # a failover asks the standby's cell, so that must know at once
+
+    def _is_blocked(self) -> bool:
+        """Whether a standby lacks versions because replicas in its cell have their ids."""
+        failed = self.pending.exclude(last_error="")  # the condition of their index
+        conflicts = failed.filter(last_error__startswith=replicas.CONFLICT)
+        return self.mirror.purpose == Mirror.Purpose.STANDBY and conflicts.exists()
 
     def _send_new_names(self, deletes: list[Row]) -> dict[str, str]:
         """Send what these were renamed to. Returns those that must wait, as `_transfer` does."""
@@ -336,6 +347,8 @@ class Sender:
             exported["ties"] += ties.of_standby(bucket, self.cell, uses.get("containers", ()))
         if len(exported["replication_deletes"]) >= settings.MAX_DELETES:
             exported["ties"].append(f"{settings.MAX_DELETES} or more deletes wait for replication")
+        if self._is_blocked():
+            exported["ties"].append(_BLOCKED)
         return exported
 
     def _begin_mirroring(self, is_final: bool) -> Any:

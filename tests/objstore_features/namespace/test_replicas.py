@@ -6,9 +6,10 @@ from objects.models import Version
 from objstore_core.base import clock
 from objstore_core.base.errors import InvalidBucketState, OperationNotImplemented
 from objstore_core.base.names import new_id
-from objstore_features.namespace import placing
+from objstore_features.namespace import membership, placing
 from objstore_features.namespace.mirror import replicas
-from objstore_features.namespace.models import Mirror
+from objstore_features.namespace.mirror.sender import Sender
+from objstore_features.namespace.models import Mirror, PendingItem
 from objstore_features.namespace.transport import calls
 from tests.support.armed_cell import add_bucket, arm
 
@@ -93,6 +94,16 @@ def test_the_search_ends_at_its_deadline(photos, west, monkeypatch):
     placing.set_standby("photos", "west", "operator")
 
     assert Mirror.objects.get().cell == "west"
+
+
+@pytest.mark.parametrize(("error", "obstacles"), [(replicas.CONFLICT, 1), ("Slow down.", 0)])
+def test_a_later_conflict_is_reported_to_the_standby_as_an_obstacle(photos, west, error, obstacles):
+    placing.set_standby("photos", "west", "operator", ignore_ties=True)
+    sender = Sender(membership.require(), Mirror.objects.get(), "west", merges=False)
+    sender.add(PendingItem.VERSION, [(str(add_version(photos, "k")), "k", 0)])
+    sender.pending.update(last_error=error)
+
+    assert len(sender.export_settings()["ties"]) == obstacles
 
 
 def test_a_cell_names_another_bucket_but_not_its_copy_of_the_same_one(photos):

@@ -183,6 +183,31 @@ def test_deletes_that_replication_has_not_sent_are_sent_by_the_new_home(east, we
     wait_until_connected(east, west)
 
 
+@pytest.mark.extended
+def test_a_standby_is_incomplete_while_a_later_replica_blocks_a_version(east, west):
+    bucket, target = protected(west, east), east.bucket(versioned=True)
+    remote, access = f"far-{secrets.token_hex(3)}", east.store.access
+    keys = {"access_key": access.access_key, "secret_key": access.secret_key}
+    for cell in (east, west):
+        cell.rest("POST", "remotes", json={"name": remote, "endpoint": east.endpoint, **keys})
+    rule = {"destination": f"arn:objstore:s3:{remote}::{target}"}
+    west.rest("PUT", f"buckets/{bucket}/replication", json={"rules": [rule]})
+    with cut(east, west):
+        version = put(west, bucket, "k")
+        west.wait(lambda: read(east.s3, target, "k") == b"data", "the replica")
+    wait_until_connected(east, west)
+    west.wait(lambda: "has a replica" in mirror_of(west, bucket)["last_error"], "the conflict")
+
+    outcome = fail_over(west, east, bucket)
+    assert outcome["buckets"] == 0
+    assert "replicas in another bucket" in outcome["incomplete"][0]["reason"]
+
+    west.s3.delete_bucket_replication(Bucket=bucket)
+    east.s3.delete_object(Bucket=target, Key="k", VersionId=version)
+    wait_for_standby(bucket, west, east)
+    west.wait(lambda: fail_over(west, east, bucket, dry_run=True)["buckets"], "a complete standby")
+
+
 def test_lag_counts_a_write_that_an_open_transaction_keeps_out_of_the_queue(east, west):
     bucket = protected(west, east)
     with psycopg.connect(west.store.database_url) as holding_up:
