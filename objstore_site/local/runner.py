@@ -311,7 +311,8 @@ class Runner:
         for child in self.children:
             if child.deaths and self.cluster and _lost_the_database(child):
                 child.deaths = 1
-            if child.deaths >= DEATHS_BEFORE_READY:
+            # Without its cell port, a store serves like a cell that is cut off.
+            if child.deaths >= DEATHS_BEFORE_READY and child.name != "cell":
                 raise Complaint(f"{child.name} keeps exiting. Last output: {child.last_words()}")
 
     def _supervise_until_home_fails(self) -> None:

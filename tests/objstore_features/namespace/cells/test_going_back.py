@@ -3,6 +3,7 @@
 import json
 import secrets
 import shutil
+import socket
 
 import pytest
 
@@ -187,6 +188,20 @@ def test_a_returning_cell_never_serves_a_bucket_that_failed_over(east, west, how
         cell.connect()
     wait_until_connected(east, west)
     wait_for_standby(bucket, east, west)
+
+
+@pytest.mark.extended
+def test_a_cell_whose_port_is_taken_serves_and_opens_the_port_later(east, west):
+    bucket = west.bucket()
+    put(west, bucket, "k")
+    west.store.stop()
+
+    with socket.create_server(("127.0.0.1", west.store.cell_port)):
+        west.start()
+        assert read(west.patient, bucket, "k") == b"data"
+
+    wait_until_connected(east, west)
+    assert read(east.patient, bucket, "k") == b"data"
 
 
 @pytest.mark.extended
