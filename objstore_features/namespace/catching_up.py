@@ -76,9 +76,15 @@ async def wait_for_other_cells(awaited: Collection[str]) -> None:
         for cell, answer in answers.items():
             copies[cell] = _parse(f"{answer['origin']}/{answer['position']}")
         here = _current()
-        is_heard = copies.keys() >= set(awaited) or monotonic() > began + ANSWER_WITHIN_S
+        silent = sorted(set(awaited) - copies.keys())
+        is_heard = not silent or monotonic() > began + ANSWER_WITHIN_S
         is_behind = any(here.is_rejoining or _parse(here.version) < one for one in copies.values())
         if is_heard and not is_behind:
+            if silent:
+                log.warning(
+                    "No answer from %s, so this cell serves buckets that may have failed over",
+                    ", ".join(silent),
+                )
             return
         await asyncio.sleep(POLL_S)
     log.warning("The cell could not catch up with the directory, and serves with its own copy")

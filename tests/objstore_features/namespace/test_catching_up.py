@@ -93,13 +93,14 @@ async def test_a_cell_with_its_standbys_is_asked_until_it_answers(answers):
     assert not await is_refusing()
 
 
-async def test_a_cell_that_is_cut_off_serves_in_the_end(answers, monkeypatch):
+async def test_a_cell_that_is_cut_off_serves_in_the_end(answers, monkeypatch, caplog):
     membership.current = replace(WEST, is_rejoining=True)
     await start_cell_port()
     assert await is_refusing()
 
     monkeypatch.setattr(catching_up, "ANSWER_WITHIN_S", 0)
     assert not await is_refusing()
+    assert "No answer from east, north" in caplog.text
 
 
 async def test_the_wait_for_a_newer_copy_has_a_limit(answers, monkeypatch, caplog):
