@@ -127,8 +127,9 @@ def test_nothing_is_lost_when_each_container_is_killed_and_all_are_replaced(comp
 
     compose("stop")
     codes = {service: inspect(container(service))["State"]["ExitCode"] for service in services}
-    assert set(codes.values()) == {0}, codes
+    logs = {service: compose("logs", "--tail=30", service) for service in codes if codes[service]}
     compose("down")
     compose.up()
+    assert not logs, "\n".join([str(codes), *logs.values()])
     uploads.add("after down and up")
     uploads.verify()

@@ -14,6 +14,7 @@ import signal
 import threading
 from typing import Any
 
+import billiard.pool
 from celery.signals import worker_init, worker_ready, worker_shutting_down
 from celery.worker import state
 from django.db import Error, connection
@@ -30,6 +31,9 @@ log = logging.getLogger(__name__)
 # Longer than the dispatcher's sweep takes to send again what an emptied Redis lost.
 DEAF_AFTER_S = 75.0
 LOOK_EVERY_S = 5.0
+# A pool process waits at its exit until its results have been read, for 30 s by default. Celery
+# never reads that of a task which it handed over just as it was stopped, and we use no results.
+RESULTS_READ_WITHIN_S = 3.0
 
 
 class Watch:
@@ -58,6 +62,9 @@ _stop = threading.Event()
 @worker_init.connect
 def _init(**_: Any) -> None:
     stopping.detach()
+    billiard.pool.GUARANTEE_MESSAGE_CONSUMPTION_RETRY_LIMIT = round(
+        RESULTS_READ_WITHIN_S / billiard.pool.GUARANTEE_MESSAGE_CONSUMPTION_RETRY_INTERVAL
+    )
 
 
 @worker_ready.connect

@@ -38,6 +38,40 @@ def start(sender, **_):
 app.worker_main(["worker", "-Q", queue, "--without-mingle", *prefork_options(2)])
 """
 
+# It is stopped after it has sent a task to its pool, and before the pool has accepted that.
+STOPPED_WORKER = """
+import os, pathlib, signal, sys, threading, time, uuid
+from celery.signals import worker_ready
+from objstore_site.celery import app
+from objstore_site.processes.worker_pools import prefork_options
+
+queue, directory = uuid.uuid4().hex, pathlib.Path(sys.argv[1])
+
+@app.task(name="touch")
+def touch(name):
+    (directory / name).touch()
+
+def until(condition):
+    while not condition():
+        time.sleep(0.02)
+
+def stop(pool):
+    touch.apply_async(["first"], queue=queue)
+    until(lambda: (directory / "first").exists() and not pool._cache)
+    os.kill(child := pool._pool[0].pid, signal.SIGSTOP)
+    touch.apply_async(["last"], queue=queue)
+    until(lambda: pool._pool[0].inq._reader.poll() and not pool._active_writers)
+    os.kill(os.getpid(), signal.SIGTERM)
+    until(lambda: not pool._cache)
+    os.kill(child, signal.SIGCONT)
+
+@worker_ready.connect
+def start(sender, **_):
+    threading.Thread(target=stop, args=[sender.pool._pool], daemon=True).start()
+
+app.worker_main(["worker", "-Q", queue, "--without-mingle", *prefork_options(1)])
+"""
+
 
 def test_a_burst_of_short_jobs_neither_grows_a_pool_nor_keeps_it_large():
     size = PoolSize(1, 4)
@@ -78,3 +112,13 @@ def test_a_real_pool_grows_shrinks_and_grows_again(process_environment, tmp_path
                 wait_for(lambda: not psutil.Process(worker.pid).children(), "an empty pool")
         finally:
             worker.kill()  # its pool dies with it
+
+
+def test_a_stop_does_not_wait_for_the_result_of_a_discarded_task(process_environment, tmp_path):
+    command = [sys.executable, "-c", STOPPED_WORKER, str(tmp_path)]
+    with subprocess.Popen(command, cwd=REPOSITORY, env=process_environment) as worker:
+        try:
+            wait_for((tmp_path / "last").exists, "the last task")
+            assert worker.wait(28) == 0  # a supervisor kills it after 30 s
+        finally:
+            worker.kill()
