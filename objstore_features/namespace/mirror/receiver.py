@@ -288,6 +288,8 @@ class _Writer:
             elif outcome.outcome == "superseded":
                 raise OperationAborted("Another run has taken over the mirror.")
             elif outcome.outcome == "taken":
+                if (ticket := self._target["ticket"]) is not None:
+                    await self._store.control(replicas.mark_blocked, self.bucket.id, ticket)
                 raise InvalidRequest(
                     f"{replicas.CONFLICT} Choose a cell that has no replicas of this bucket."
                 )

@@ -14,11 +14,14 @@ from objects.models import Version
 from objstore_core.base.errors import InvalidBucketState, OperationNotImplemented
 from objstore_core.django_helpers import statements
 from objstore_features.namespace.membership import Membership
+from objstore_features.namespace.models import Holding
 from objstore_features.namespace.transport import calls
 from objstore_features.namespace.transport.calls import operation
 
 # The sender recognizes a conflict by this start of the receiver's error, which 0.4.0 sends too.
 CONFLICT = "Another bucket of that cell has a replica with its version id."
+# Why such a standby is incomplete.
+BLOCKED = "replicas in another bucket of its cell block some of its versions"
 # A conflict that is not found in this time is reported by the copy's status.
 SEARCH_S = 5.0
 PAGE = 10_000
@@ -54,6 +57,11 @@ def find_other_bucket(bucket_id: str, version_ids: list[str]) -> str | None:
     """The name of a bucket of this cell, other than the given one, that has any of the versions."""
     versions = Version.objects.filter(pk__in=version_ids).exclude(bucket_id=bucket_id)
     return next(iter(versions.values_list("bucket__name", flat=True)[:1]), None)
+
+
+def mark_blocked(bucket_id: UUID, ticket: str) -> None:
+    """At the copy, in case its home is lost before it reports the conflict itself."""
+    Holding.objects.filter(pk=bucket_id, ticket=ticket, lacks="").update(lacks=BLOCKED)
 
 
 def _replicated_ids(bucket_id: UUID) -> Iterator[list[UUID]]:

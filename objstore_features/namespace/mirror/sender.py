@@ -57,7 +57,6 @@ _AT_ONCE = 16
 _LARGE_AT_ONCE = 2
 _LARGE_BYTES = 1 << 20
 _MAX_PIECES = 10_000
-_BLOCKED = "replicas in another bucket of its cell block some of its versions"
 _ADD = """
 INSERT INTO namespace_pending AS p (mirror_id, item_id, kind, key, size, since)
 SELECT %s, id, %s, key, size, coalesce((SELECT last_modified FROM version WHERE id = x.id), now())
@@ -162,7 +161,7 @@ class Sender:
                     retry_at=clock.now() + RETRY_AFTER if error else None, last_error=error
                 )
         Mirror.objects.filter(pk=self.mirror.pk).update(sent=F("sent") + len(batch) - len(failed))
-        was_blocked = _BLOCKED in self.ties
+        was_blocked = replicas.BLOCKED in self.ties
         if (failed or was_blocked) and self._is_blocked() != was_blocked:
             self.begin()  # a failover asks the standby's cell, so that must know at once
 
@@ -348,7 +347,7 @@ class Sender:
         if len(exported["replication_deletes"]) >= settings.MAX_DELETES:
             exported["ties"].append(f"{settings.MAX_DELETES} or more deletes wait for replication")
         if self._is_blocked():
-            exported["ties"].append(_BLOCKED)
+            exported["ties"].append(replicas.BLOCKED)
         return exported
 
     def _begin_mirroring(self, is_final: bool) -> Any:

@@ -9,7 +9,7 @@ from objstore_core.base.names import new_id
 from objstore_features.namespace import membership, placing
 from objstore_features.namespace.mirror import replicas
 from objstore_features.namespace.mirror.sender import Sender
-from objstore_features.namespace.models import Mirror, PendingItem
+from objstore_features.namespace.models import Holding, Mirror, PendingItem
 from objstore_features.namespace.transport import calls
 from tests.support.armed_cell import add_bucket, arm
 
@@ -104,6 +104,15 @@ def test_a_later_conflict_is_reported_to_the_standby_as_an_obstacle(photos, west
     sender.pending.update(last_error=error)
 
     assert len(sender.export_settings()["ties"]) == obstacles
+
+
+def test_a_copy_records_a_conflict_of_the_current_run_by_itself(photos):
+    Holding.objects.update(ticket=(ticket := new_id()))
+
+    replicas.mark_blocked(photos.id, str(new_id()))
+    assert Holding.objects.get().lacks == ""
+    replicas.mark_blocked(photos.id, str(ticket))
+    assert Holding.objects.get().lacks == replicas.BLOCKED
 
 
 def test_a_cell_names_another_bucket_but_not_its_copy_of_the_same_one(photos):
