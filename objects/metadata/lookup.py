@@ -50,6 +50,7 @@ _LEAST_TEXT = 100  # of one location
 _STANDINGS = 10_000
 
 Screen = Callable[[str, BucketView | None], Awaitable[BucketView | None]]
+Guard = Callable[[str], Awaitable[None]]
 
 
 class _Standing(NamedTuple):
@@ -71,8 +72,8 @@ class Lookups:
     """The look-ups of one process."""
 
     __slots__ = (
-        "_asked", "_buckets", "_callers", "_is_asking_alone", "_lanes", "_long", "_standings",
-        "_versions", "screen",
+        "_asked", "_buckets", "_callers", "_guard", "_is_asking_alone", "_lanes", "_long",
+        "_standings", "_versions", "screen",
     )  # fmt: skip
 
     def __init__(
@@ -90,11 +91,17 @@ class Lookups:
         self._versions = VersionCache()
         # In a namespace, this decides what clients see of a bucket that is missing or only a copy.
         self.screen: Screen | None = None
+        self._guard: Guard | None = None
         self._asked: Coalescer[Question, _Answer] = Coalescer(
             self._send, max_batch=MAX_BATCH, lanes=connections, turns=_TURNS, send_from=_SEND_FROM
         )
         # The last of each name and bucket: all would hold every state of a bucket's documents.
         self._standings: OrderedDict[tuple[str | None, str | None], _Standing] = OrderedDict()
+
+    def set_guard(self, guard: Guard | None) -> None:
+        """The guard raises for a bucket that must not be served. Only its approvals are cached."""
+        self._guard = guard
+        self._standings.clear()
 
     async def look(self, question: Question) -> Found:
         """What there is, as of now."""
@@ -225,6 +232,8 @@ class Lookups:
         is_copy = bucket is not None and bucket.role in COPIES
         if self.screen is not None and question.bucket and (bucket is None or is_copy):
             bucket = await self.screen(question.bucket, bucket)
+        elif self._guard is not None and bucket is not None:
+            await self._guard(bucket.name)
         standing = _Standing(row[:6], caller, bucket, _decision(caller, principal, bucket, house))
         is_known = bucket is not None and (caller is not None or question.access_key is None)
         if is_known and not is_copy and principal == row[:3] and house == row[4:6]:

@@ -24,7 +24,7 @@ from objstore_features.namespace.transport.calls import operation
 
 log = logging.getLogger("objstore_namespace.catching_up")
 
-# For a cell that may have taken buckets over. It may be starting too, or it may be lost.
+# For a cell that may have taken buckets over, and may be starting too. Then only those wait.
 ANSWER_WITHIN_S = 20.0
 # Another cell may be ahead although the directory, which alone can send the changes, is lost.
 MAX_WAIT_S = 60.0
@@ -76,13 +76,13 @@ async def wait_for_other_cells(awaited: Collection[str]) -> None:
         for cell, answer in answers.items():
             copies[cell] = _parse(f"{answer['origin']}/{answer['position']}")
         here = _current()
-        silent = sorted(set(awaited) - copies.keys())
+        silent = sorted(here.unconfirmed.intersection(awaited))
         is_heard = not silent or monotonic() > began + ANSWER_WITHIN_S
         is_behind = any(here.is_rejoining or _parse(here.version) < one for one in copies.values())
         if is_heard and not is_behind:
             if silent:
                 log.warning(
-                    "No answer from %s, so this cell serves buckets that may have failed over",
+                    "Buckets with a standby in %s may have failed over, and stay closed for now",
                     ", ".join(silent),
                 )
             return

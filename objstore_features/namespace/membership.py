@@ -24,7 +24,7 @@ SELECT json_build_object(
     'lease_service', coalesce((SELECT id::text FROM namespace_failover), ''),
     'is_armed', EXISTS (SELECT FROM namespace_failover WHERE is_armed),
     'term', n.term, 'version', coalesce(s.origin || '/' || s.position, ''),
-    'silent_s', coalesce(extract(epoch FROM now() - s.synced), 0),
+    'silent_s', coalesce(extract(epoch FROM now() - s.synced), 0), 'unconfirmed', s.unconfirmed,
     'cells', (SELECT coalesce(json_agg(c), '[]') FROM namespace_cell c))::text
 FROM namespace n LEFT JOIN namespace_state s ON true
 """
@@ -60,6 +60,8 @@ class Membership:
     # The id of `AutoFailover`, and whether it acts yet.
     lease_service: str = ""
     is_armed: bool = False
+    # The cells that may have taken buckets over while this one was down.
+    unconfirmed: frozenset[str] = frozenset()
 
     @property
     def secrets(self) -> tuple[bytes, ...]:
@@ -105,6 +107,7 @@ def parse(snapshot: str | None) -> Membership | None:
     secret = _opened(found.pop("secret"), found["id"])
     if other := found["other_secret"]:
         found["other_secret"] = _opened(other, found["id"], "other_secret")
+    found["unconfirmed"] = frozenset(cells).intersection(found.get("unconfirmed") or ())
     limit_s = config().namespace.max_isolation_s
     is_isolated = found["cell"] != found["directory"] and 0 < limit_s < found["silent_s"]
     return Membership(secret=secret, cells=cells, is_isolated=is_isolated, **found)

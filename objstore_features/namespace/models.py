@@ -52,6 +52,8 @@ class SyncState(models.Model):
     )
     accepted = models.JSONField(null=True, help_text="Lost histories that it has acted on.")
     lease_report = models.JSONField(null=True, help_text="The last test of the lease service.")
+    running_at = models.DateTimeField(null=True, help_text="The last heartbeat of this cell.")
+    unconfirmed = models.JSONField(null=True, help_text="Cells that may have taken buckets over.")
 
     class Meta:
         db_table = "namespace_state"

@@ -11,6 +11,7 @@ from collections import deque
 from collections.abc import Callable, Hashable, Iterable
 from contextlib import suppress
 from contextvars import ContextVar
+from functools import partial
 from time import monotonic
 from typing import NamedTuple
 
@@ -23,7 +24,7 @@ from objstore_core.base import namespace
 from objstore_core.base.db.pools import MISC
 from objstore_core.base.errors import CellUnavailable, ServiceUnavailable, StoreError
 from objstore_core.base.names import is_bucket_name
-from objstore_features.namespace import catching_up, membership
+from objstore_features.namespace import catching_up, downtime, membership
 from objstore_features.namespace.directory import placement
 from objstore_features.namespace.membership import Membership
 
@@ -62,13 +63,21 @@ class Router:
         self.local: set[Hashable] = set()
         self._forgotten: deque[tuple[float, set[Hashable]]] = deque()
         self._version = ""
+        self._unconfirmed: frozenset[str] = frozenset()
+        self._heartbeat_at = 0.0
 
     async def start(self) -> None:
         """The first `refresh` of a process that clients connect to."""
         await self.refresh()
         if membership.current is not None:
+            await self.detect_downtime()
             await catching_up.begin(membership.current)
             await self.refresh()
+
+    async def detect_downtime(self) -> None:
+        """Once, before this process serves requests."""
+        await self.store.lanes.fetch(MISC, downtime.AT_START, writes=True)
+        await self.refresh()
 
     async def refresh(self) -> None:
         """Read the membership again."""
@@ -87,6 +96,10 @@ class Router:
                 with suppress(OSError):
                     (self.store.config.home / "run" / namespace.JOINED_FILE).touch()
             await asyncio.sleep(namespace.POLL_S if joined else namespace.UNJOINED_POLL_S)
+            if joined and monotonic() >= self._heartbeat_at:
+                with suppress(StoreError, psycopg.Error):
+                    if await self.store.lanes.fetch(MISC, downtime.HEARTBEAT, writes=True):
+                        self._heartbeat_at = monotonic() + downtime.HEARTBEAT_S
             with suppress(StoreError, psycopg.Error):  # requests report the database's outage
                 await self.refresh()
                 then()
@@ -97,9 +110,13 @@ class Router:
         if here is not None and here.version != self._version:
             self._version = here.version
             self._forget()
+        if here is not None and here.unconfirmed != self._unconfirmed:
+            self._unconfirmed = here.unconfirmed
+            self._forget()
+            self.store.lookups.set_guard(partial(self._guard, here) if here.unconfirmed else None)
 
     async def of_bucket(self, here: Membership, name: str) -> Destination | None:
-        """None if the namespace has no such bucket."""
+        """None if the namespace has no such bucket. Raises if its home is in doubt."""
         if name in self.local:
             return Destination(here.cell, name)
         if not is_bucket_name(name):
@@ -109,6 +126,11 @@ class Router:
         if row is None:
             return None
         if row[0] == here.cell:
+            if row[1] in self._unconfirmed:
+                raise ServiceUnavailable(
+                    f"The bucket {name} may have failed over while its cell was down, and waits"
+                    f" for an answer from the cell {row[1]}."
+                )
             known.add(name)
             if len(self.local) > _MAX_NAMES:
                 self._forget()
@@ -133,6 +155,11 @@ class Router:
         return name in self.local or any(
             at >= oldest and name in was for at, was in self._forgotten
         )
+
+    async def _guard(self, here: Membership, name: str) -> None:
+        """For buckets that a request was not routed by, such as the source of a copy."""
+        if (to := await self.of_bucket(here, name)) is not None and to.cell != here.cell:
+            raise directory.unavailable(name)
 
     async def _screen(self, name: str, bucket: BucketView | None) -> BucketView | None:
         """What a look-up makes of a bucket that is missing here, or is only a copy."""

@@ -20,7 +20,7 @@ from objstore_core.base.wording import counted
 from objstore_core.django_helpers import statements
 from objstore_features.namespace import membership, notices, reconcile, resolving
 from objstore_features.namespace.directory import marks, placement
-from objstore_features.namespace.failover import service, sightings
+from objstore_features.namespace.failover import confirmation, service, sightings
 from objstore_features.namespace.membership import Membership
 from objstore_features.namespace.mirror import lag, settings
 from objstore_features.namespace.models import (
@@ -120,6 +120,12 @@ def problems(here: Membership) -> list[str]:
         found.append(reason)
     elif here.is_rejoining:
         found.append("This cell has gone back in time, and has not heard from the directory since.")
+    found += [
+        f"This cell refuses requests for {counted(count, 'bucket')} that may have failed over to"
+        f" {cell} while it was down. Make sure that both cell ports run and reach each other. If"
+        f" {cell} is lost or took nothing over, run `objstore namespace promote` here."
+        for cell, count in confirmation.waiting_buckets(here).items()
+    ]
     if here.other_secret:
         found.append("A rotation is unfinished. Run `objstore namespace rotate-secret`.")
     statuses = {row.name: row for row in CellStatus.objects.all()}
@@ -194,7 +200,7 @@ def measure() -> None:
     report = own_report()
     metrics.namespace_standby_lag.set(report["standby_lag_s"])
     lost = Notice.objects.filter(kind=Notice.Kind.LOST).count()
-    closed = resolving.closed_copies().count()
+    closed = resolving.closed_copies().count() + sum(confirmation.waiting_buckets(here).values())
     metrics.namespace_stuck.set(report["failing_mirrors"] + closed + lost + _waiting().count())
     counts = dict(Notice.objects.values_list("kind").annotate(count=Count("*")).order_by())
     metrics.namespace_notices.values = {(kind,): counts.get(kind, 0) for kind in Notice.Kind.values}

@@ -37,6 +37,7 @@ from objstore_core.base.observability.request_log import AccessLog
 from objstore_features.events.listening import hub
 from objstore_features.namespace import catching_up, front, membership, upkeep
 from objstore_features.namespace.directory import cells, tables
+from objstore_features.namespace.failover import confirmation
 from objstore_features.namespace.membership import Membership
 from objstore_features.namespace.routing import isolation_error, router_of
 from objstore_features.namespace.transport import calls, trust
@@ -75,6 +76,7 @@ class Application:
         await self._store.control(tables.install)
         await self._router.refresh()
         if membership.current is not None:
+            await self._router.detect_downtime()
             await catching_up.begin_at_cell_port(self._store, membership.current)
             await self._router.refresh()
         django_settings.ALLOWED_HOSTS = ["*"]  # the cell that the client reached has checked it
@@ -85,7 +87,7 @@ class Application:
         self._swift = swift.Gateway(settings, self._store, self._log)
         self._console = Console(import_module("objstore_site.wsgi").application, settings)
         self._operations = Operations(self._store, settings)
-        self._threads = ThreadPoolExecutor(len(upkeep.ROUNDS), "upkeep")
+        self._threads = ThreadPoolExecutor(len(upkeep.ROUNDS) + 1, "upkeep")
         self._secret, self._lease_service = b"", ""
         self._failover: asyncio.Task[None] | None = None
         self._follow_membership()
@@ -96,6 +98,9 @@ class Application:
             self._swift.activity.run(self._save_activity),
             self._console.history.run(),
             *(self._repeat(one, every_s, self._threads) for one, every_s in upkeep.ROUNDS.items()),
+            self._repeat(
+                confirmation.confirm_cells, confirmation.EVERY_S, self._threads, _has_unconfirmed
+            ),
         ]
         self._tasks = [asyncio.create_task(one) for one in work]
 
@@ -236,12 +241,17 @@ class Application:
             )
 
     async def _repeat(
-        self, work: Callable[[Membership], None], every_s: float, threads: ThreadPoolExecutor
+        self,
+        work: Callable[[Membership], None],
+        every_s: float,
+        threads: ThreadPoolExecutor,
+        is_due: Callable[[], bool] = lambda: True,
     ) -> None:
         reported = ""
         while True:
             try:
-                await in_thread(threads, partial(upkeep.run, work))
+                if is_due():
+                    await in_thread(threads, partial(upkeep.run, work))
                 reported = ""
             except Exception as error:
                 if str(error) != reported:
@@ -264,6 +274,10 @@ class Application:
             metrics.write(self._settings.home / "run" / "metrics", "cell")
         except OSError as error:
             log.warning("Metrics cannot be written: %s", error)
+
+
+def _has_unconfirmed() -> bool:
+    return membership.current is not None and bool(membership.current.unconfirmed)
 
 
 async def _refuse(send: Send, status: int, reason: str) -> None:

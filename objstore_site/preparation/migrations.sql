@@ -4785,6 +4785,10 @@ CREATE INDEX "namespace_lease_peer_b9485240_like" ON "namespace_lease" ("peer" t
 -- migration objstore_namespace.0003_drive_loss
 ALTER TABLE "namespace_holding" ADD COLUMN "lacks_drives_since" timestamp with time zone NULL;
 
+-- migration objstore_namespace.0004_downtime
+ALTER TABLE "namespace_state" ADD COLUMN "running_at" timestamp with time zone NULL;
+ALTER TABLE "namespace_state" ADD COLUMN "unconfirmed" jsonb NULL;
+
 -- migration tenants.0008_service_accounts
 CREATE TABLE "iam_service_account" ("key_id" text NOT NULL PRIMARY KEY, "name" text NOT NULL, "description" text NOT NULL, "policy" text NOT NULL, "policy_source" text NOT NULL, "revision" bigint NOT NULL);
 CREATE INDEX "iam_service_account_key_id_edcb94ea_like" ON "iam_service_account" ("key_id" text_pattern_ops);

@@ -105,7 +105,16 @@ TABLES = (
     Table("namespace_bucket"),
     Table(
         "namespace_state",
-        ignore=("incarnation", "pruned", "synced", "is_rejoining", "checked", "lease_report"),
+        ignore=(
+            "incarnation",
+            "pruned",
+            "synced",
+            "is_rejoining",
+            "checked",
+            "lease_report",
+            "running_at",
+            "unconfirmed",
+        ),
     ),
     Table("namespace_failover"),
     Table("namespace_lease", ignore=("valid_until", "promised_until", "asked_at")),

@@ -56,7 +56,8 @@ def adopt(term: int, directory: str) -> Membership:
 def exchange_terms(term: int, directory: str) -> dict[str, Any]:
     """Also says how far this cell's copy goes, and what it last heard of each cell."""
     here = adopt(term, directory)
-    return describe(here) | own_copy() | {"marks": marks.last_seen()}
+    heard = {"marks": marks.last_seen(), "unconfirmed": sorted(here.unconfirmed)}
+    return describe(here) | own_copy() | heard
 
 
 def own_copy() -> dict[str, Any]:

@@ -177,6 +177,7 @@ class Command(NounCommand):
             self.confirm(
                 f"No answer from: {', '.join(silent)}. Revocations that only those cells have will"
                 " not apply here, and a directory that is only cut off keeps accepting changes."
+                " Buckets that failed over to them unnoticed are served here as they were before."
             )
         outcome = promotion.promote(ACTOR)
         self._warn(outcome["cells_behind"])

@@ -15,6 +15,7 @@ from objstore_features.namespace.transport import calls
 WEST = Membership(
     id="", secret=b"", cell="west", directory="east", term=2, version="2/east/a/b/40",
     silent_s=600, cells=dict.fromkeys(["east", "north", "west"]), is_isolated=False,
+    unconfirmed=frozenset({"east", "north"}),
 )  # fmt: skip
 SAME = {"origin": "2/east/a/b", "position": 40}
 
@@ -73,7 +74,7 @@ async def test_a_cell_that_went_back_waits_until_it_has_rejoined(answers):
     await start_cell_port()
 
     assert await is_refusing()
-    assert not await is_refusing(is_rejoining=False)
+    assert not await is_refusing(is_rejoining=False, unconfirmed=frozenset())
 
 
 @pytest.mark.parametrize("origin", ["1/north/a/b", ""])
@@ -81,16 +82,17 @@ async def test_an_older_copy_and_a_silent_cell_without_standbys_cause_no_wait(an
     answers["east"] = {"origin": origin, "position": 99}
     await start_cell_port("east")
 
-    assert not await is_refusing()
+    assert not await is_refusing(unconfirmed=frozenset({"north"}))
 
 
-async def test_a_cell_with_its_standbys_is_asked_until_it_answers(answers):
+async def test_a_cell_with_its_standbys_is_awaited_until_it_is_confirmed(answers):
     answers["east"] = SAME
     await start_cell_port("north")
     assert await is_refusing()
 
     answers["north"] = SAME
-    assert not await is_refusing()
+    assert await is_refusing()
+    assert not await is_refusing(unconfirmed=frozenset({"east"}))
 
 
 async def test_a_cell_that_is_cut_off_serves_in_the_end(answers, monkeypatch, caplog):
@@ -100,7 +102,7 @@ async def test_a_cell_that_is_cut_off_serves_in_the_end(answers, monkeypatch, ca
 
     monkeypatch.setattr(catching_up, "ANSWER_WITHIN_S", 0)
     assert not await is_refusing()
-    assert "No answer from east, north" in caplog.text
+    assert "a standby in east, north" in caplog.text
 
 
 async def test_the_wait_for_a_newer_copy_has_a_limit(answers, monkeypatch, caplog):

@@ -216,3 +216,31 @@ def test_a_cell_that_has_missed_a_rotation_gets_the_secret_with_a_token(east, we
     west.store.manage("namespace", "join", token)
     wait_until_connected(east, west)
     west.rest("DELETE", "namespace/notices")
+
+
+@pytest.mark.extended
+def test_a_cell_that_returns_cut_off_serves_only_buckets_without_a_standby(east, west):
+    moved, stayed, alone = protected(west, east), protected(west, east), west.bucket()
+    for bucket in (moved, stayed, alone):
+        put(west, bucket, "k")
+    wait_for_standby(moved, west, east)
+    west.store.stop()
+    fail_over(west, east, moved)
+    east.patient.put_object(Bucket=moved, Key="k", Body=b"after")
+
+    with cut(east, west):
+        west.start()
+        assert read(west.patient, alone, "k") == b"data"
+        for bucket in (moved, stayed):
+            assert {
+                error_code(west.s3.get_object, Bucket=bucket, Key="k"),
+                error_code(west.s3.put_object, Bucket=bucket, Key="k"),
+                error_code(west.s3.copy_object, Bucket=alone, Key="c", CopySource=f"{bucket}/k"),
+            } == {"ServiceUnavailable"}
+            west.rest("GET", f"buckets/{bucket}", 503)
+        assert "may have failed over to east" in str(west.problems())
+
+    wait_until_connected(east, west)
+    wait_for_standby(moved, east, west)
+    assert read(west.patient, moved, "k") == b"after"
+    assert read(west.patient, stayed, "k") == b"data"
