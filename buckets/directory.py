@@ -50,6 +50,8 @@ class Directory(Protocol):
 
     def document_changing(self, bucket: Bucket, kind: str) -> None: ...
 
+    def require_confirmed(self, name: str) -> None: ...
+
 
 def joined() -> Directory | None:
     """None unless this cell belongs to a namespace."""
@@ -61,6 +63,13 @@ def joined() -> Directory | None:
 def claim_login_code(device_id: int, step: int) -> bool:
     """False if another cell has accepted the authenticator's code of that time step too."""
     return (namespace := joined()) is None or namespace.claim_login_code(device_id, step)
+
+
+def require_confirmed(*names: str | None) -> None:
+    """For jobs: raise if one of the buckets may have failed over while this cell was down."""
+    if (namespace := joined()) is not None:
+        for name in filter(None, names):
+            namespace.require_confirmed(name)
 
 
 def listed() -> QuerySet[Bucket] | QuerySet[NamespaceEntry]:
@@ -81,6 +90,13 @@ def at_home() -> QuerySet[Bucket]:
 
 def unavailable(name: str) -> ServiceUnavailable:
     return ServiceUnavailable(f"The bucket {name} is moving to another cell. Try again shortly.")
+
+
+def waiting(name: str, cell: str) -> ServiceUnavailable:
+    return ServiceUnavailable(
+        f"The bucket {name} may have failed over while its cell was down, and waits for an answer"
+        f" from the cell {cell}."
+    )
 
 
 def without_lease() -> ServiceUnavailable:

@@ -17,7 +17,7 @@ from objects.store import Store
 from objstore_core.base.db.pools import MISC
 from objstore_core.base.errors import OperationNotImplemented, StoreError
 from objstore_core.base.io.streams import Body
-from objstore_features.namespace import membership
+from objstore_features.namespace import downtime, membership
 from objstore_features.namespace.membership import Membership
 from objstore_features.namespace.transport import calls
 from objstore_features.namespace.transport.calls import operation
@@ -32,7 +32,6 @@ POLL_S = 0.2
 _CALL_S = 5.0
 # A running cell asks the directory every second.
 _CURRENT_S = 3.0
-_STANDBYS = "SELECT DISTINCT standby FROM namespace_bucket WHERE cell = %s AND standby <> ''"
 
 _waiting: asyncio.Task[None] | None = None
 
@@ -46,7 +45,7 @@ def hold_back(here: Membership | None) -> Membership | None:
 
 async def begin_at_cell_port(store: Store, here: Membership) -> None:
     """The other cells are asked in the background, since they may be asking this one."""
-    standbys = [row[0] for row in await store.lanes.fetch(MISC, _STANDBYS, (here.cell,))]
+    standbys = [row[0] for row in await store.lanes.fetch(MISC, downtime.COUNTS, (here.others,))]
     _start(wait_for_other_cells(here.others if here.is_rejoining else standbys))
 
 

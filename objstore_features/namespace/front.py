@@ -48,7 +48,8 @@ class Front:
     def serve(
         self, here: Membership, scope: Scope, receive: Receive, send: Send
     ) -> Awaitable[None]:
-        if not here.is_isolated and self._api.is_known_local(self._router, scope):
+        is_current = not (here.is_isolated or self._router.is_stale)
+        if is_current and self._api.is_known_local(self._router, scope):
             return self._application(scope, receive, send)
         return self._route(here, scope, receive, send)
 
@@ -61,6 +62,8 @@ class Front:
             if not transfer.has_slot and scope["raw_path"] not in _PROBES:
                 address = scope["client"][0] if scope.get("client") else ""
                 await transfer.wait_for_slot(address, config().s3.queue_timeout_s)
+            if self._router.is_stale and scope["raw_path"] not in _PROBES:
+                await self._router.refresh()
             to, receive = await self._api.locate(self._router, here, scope, receive)
             if to.cell != here.cell:
                 envelope = Envelope.of(scope, self._api.name, to, self._api.extra)

@@ -6,6 +6,7 @@ import hmac
 from collections.abc import Mapping
 from dataclasses import dataclass, field
 from functools import lru_cache
+from time import monotonic
 from typing import NamedTuple
 
 import orjson
@@ -16,15 +17,17 @@ from objstore_core.base.config import config
 from objstore_core.base.errors import InvalidRequest, NoSuchEntity
 from objstore_core.django_helpers import statements
 from objstore_core.django_helpers.sealed_columns import SealedColumn, columns_of_table
+from objstore_features.namespace import downtime
 
-SNAPSHOT = """
+SNAPSHOT = f"""
 SELECT json_build_object(
     'id', n.id, 'secret', encode(n.secret, 'hex'), 'cell', n.cell, 'directory', n.directory,
     'other_secret', encode(n.other_secret, 'hex'), 'is_rejoining', coalesce(s.is_rejoining, false),
     'lease_service', coalesce((SELECT id::text FROM namespace_failover), ''),
     'is_armed', EXISTS (SELECT FROM namespace_failover WHERE is_armed),
     'term', n.term, 'version', coalesce(s.origin || '/' || s.position, ''),
-    'silent_s', coalesce(extract(epoch FROM now() - s.synced), 0), 'unconfirmed', s.unconfirmed,
+    'silent_s', coalesce(extract(epoch FROM now() - s.synced), 0),
+    'unconfirmed', {downtime.UNCONFIRMED},
     'cells', (SELECT coalesce(json_agg(c), '[]') FROM namespace_cell c))::text
 FROM namespace n LEFT JOIN namespace_state s ON true
 """
@@ -62,6 +65,7 @@ class Membership:
     is_armed: bool = False
     # The cells that may have taken buckets over while this one was down.
     unconfirmed: frozenset[str] = frozenset()
+    read_at: float = field(default_factory=monotonic, compare=False)
 
     @property
     def secrets(self) -> tuple[bytes, ...]:

@@ -31,7 +31,14 @@ from objstore_features.namespace.membership import Membership
 # Set by the operations of mirrors, which work on copies that clients do not see.
 sees_copies: ContextVar[bool] = ContextVar("sees_copies", default=False)
 
-_ENTRY = "SELECT cell, standby FROM namespace_bucket WHERE name = %s"
+# A directory that was promoted on an old copy names the former home until it is corrected.
+_ENTRY = """
+SELECT coalesce((SELECT n.cell FROM namespace n, namespace_holding h, bucket b
+                  WHERE b.id = e.id AND h.bucket_id = e.id AND h.epoch > e.epoch AND NOT EXISTS (
+                      SELECT FROM bucket_document WHERE bucket_id = e.id AND kind = 'cell_role')),
+                e.cell), e.standby
+  FROM namespace_bucket e WHERE e.name = %s
+"""
 _IS_LOST = "SELECT 1 FROM namespace_notice WHERE kind = 'lost' AND subject = %s"
 # As S3's subresources, REST's resources and the dashboard's pages call them.
 _DORMANT = frozenset(
@@ -64,20 +71,24 @@ class Router:
         self._forgotten: deque[tuple[float, set[Hashable]]] = deque()
         self._version = ""
         self._unconfirmed: frozenset[str] = frozenset()
-        self._heartbeat_at = 0.0
+        self._heartbeat_at = self._read_at = 0.0
 
     async def start(self) -> None:
         """The first `refresh` of a process that clients connect to."""
         await self.refresh()
         if membership.current is not None:
-            await self.detect_downtime()
             await catching_up.begin(membership.current)
             await self.refresh()
 
-    async def detect_downtime(self) -> None:
-        """Once, before this process serves requests."""
-        await self.store.lanes.fetch(MISC, downtime.AT_START, writes=True)
-        await self.refresh()
+    async def send_heartbeat(self) -> None:
+        with suppress(StoreError, psycopg.Error):
+            if await self.store.lanes.fetch(MISC, downtime.HEARTBEAT, writes=True):
+                self._heartbeat_at = monotonic() + downtime.HEARTBEAT_S
+
+    @property
+    def is_stale(self) -> bool:
+        """This process was frozen, or without its database, for long enough to miss a failover."""
+        return self._read_at > 0 and monotonic() > self._read_at + downtime.MAX_GAP_S
 
     async def refresh(self) -> None:
         """Read the membership again."""
@@ -97,9 +108,7 @@ class Router:
                     (self.store.config.home / "run" / namespace.JOINED_FILE).touch()
             await asyncio.sleep(namespace.POLL_S if joined else namespace.UNJOINED_POLL_S)
             if joined and monotonic() >= self._heartbeat_at:
-                with suppress(StoreError, psycopg.Error):
-                    if await self.store.lanes.fetch(MISC, downtime.HEARTBEAT, writes=True):
-                        self._heartbeat_at = monotonic() + downtime.HEARTBEAT_S
+                await self.send_heartbeat()
             with suppress(StoreError, psycopg.Error):  # requests report the database's outage
                 await self.refresh()
                 then()
@@ -107,16 +116,21 @@ class Router:
     def follow(self, here: Membership | None) -> None:
         """Forget what may have changed since the last membership."""
         self.store.lookups.screen = None if here is None else self._screen
-        if here is not None and here.version != self._version:
+        if here is None or here.read_at < self._read_at:
+            return
+        self._read_at = here.read_at
+        if here.version != self._version:
             self._version = here.version
             self._forget()
-        if here is not None and here.unconfirmed != self._unconfirmed:
+        if here.unconfirmed != self._unconfirmed:
             self._unconfirmed = here.unconfirmed
             self._forget()
             self.store.lookups.set_guard(partial(self._guard, here) if here.unconfirmed else None)
 
     async def of_bucket(self, here: Membership, name: str) -> Destination | None:
         """None if the namespace has no such bucket. Raises if its home is in doubt."""
+        if self.is_stale:
+            await self.refresh()
         if name in self.local:
             return Destination(here.cell, name)
         if not is_bucket_name(name):
@@ -126,11 +140,8 @@ class Router:
         if row is None:
             return None
         if row[0] == here.cell:
-            if row[1] in self._unconfirmed:
-                raise ServiceUnavailable(
-                    f"The bucket {name} may have failed over while its cell was down, and waits"
-                    f" for an answer from the cell {row[1]}."
-                )
+            if self._unconfirmed:
+                await self._require_confirmed(name)
             known.add(name)
             if len(self.local) > _MAX_NAMES:
                 self._forget()
@@ -155,6 +166,11 @@ class Router:
         return name in self.local or any(
             at >= oldest and name in was for at, was in self._forgotten
         )
+
+    async def _require_confirmed(self, name: str) -> None:
+        asked = (list(self._unconfirmed), name)
+        if awaited := await self.store.lanes.fetch_one(MISC, downtime.AWAITED_BY, asked):
+            raise directory.waiting(name, awaited[0])
 
     async def _guard(self, here: Membership, name: str) -> None:
         """For buckets that a request was not routed by, such as the source of a copy."""

@@ -123,7 +123,7 @@ def problems(here: Membership) -> list[str]:
     found += [
         f"This cell refuses requests for {counted(count, 'bucket')} that may have failed over to"
         f" {cell} while it was down. Make sure that both cell ports run and reach each other. If"
-        f" {cell} is lost or took nothing over, run `objstore namespace promote` here."
+        f" {cell} is lost or took nothing over, run `objstore namespace confirm {cell}` here."
         for cell, count in confirmation.waiting_buckets(here).items()
     ]
     if here.other_secret:

@@ -76,7 +76,7 @@ class Application:
         await self._store.control(tables.install)
         await self._router.refresh()
         if membership.current is not None:
-            await self._router.detect_downtime()
+            await self._router.send_heartbeat()  # before the upkeep touches `synced`
             await catching_up.begin_at_cell_port(self._store, membership.current)
             await self._router.refresh()
         django_settings.ALLOWED_HOSTS = ["*"]  # the cell that the client reached has checked it

@@ -29,8 +29,7 @@ from objstore_core.base.io import bridge, transfers
 from objstore_core.base.io.progress import StallWatchdog
 from objstore_core.base.observability import metrics
 from objstore_core.base.request_context import RequestContext, acting_as
-from objstore_core.django_helpers import statements
-from objstore_features.namespace import catching_up, downtime, membership
+from objstore_features.namespace import catching_up, membership
 from objstore_features.namespace.routing import router_of
 from objstore_site.console import forwarding
 from objstore_site.console.cells import Forward
@@ -109,7 +108,6 @@ class Console:
         """The first `follow_namespace`."""
         await self.follow_namespace()
         if membership.current is not None:
-            await self._in_thread(lambda: statements.changed(downtime.AT_START))
             await catching_up.begin(membership.current)
             await self.follow_namespace()
 

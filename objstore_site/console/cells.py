@@ -28,7 +28,7 @@ from objstore_api.dashboard.middleware import POLICY
 from objstore_api.rest import cells, problems
 from objstore_api.rest.views import ApiView
 from objstore_core.base import namespace
-from objstore_core.base.errors import StoreError
+from objstore_core.base.errors import ServiceUnavailable, StoreError
 from objstore_core.base.io import bridge
 from objstore_core.tenants import tokens
 from objstore_features.namespace import membership
@@ -89,17 +89,7 @@ class Forward(HttpResponse):
 
     def refusal(self, error: StoreError) -> HttpResponse | None:
         """A page for a browser; None for a program."""
-        if (
-            not self._request.path_info.startswith(("/ui/", "/admin/"))
-            or "HX-Request" in self._request.headers
-        ):
-            return None
-        page = render_to_string("dashboard/cells/unavailable.html", {"detail": error.message})
-        return HttpResponse(
-            page,
-            status=503,
-            headers={"Content-Security-Policy": POLICY, "Cache-Control": "no-store"},
-        )
+        return _unavailable_page(self._request, error)
 
     def has_session(self, headers: Headers) -> bool:
         return any(name.lower() == _SESSION_HEADER.lower().encode() for name, _ in headers)
@@ -134,6 +124,8 @@ class Routing:
             if here.is_isolated and not request.path_info.startswith("/static/"):
                 raise isolation_error(here)
             to = _destination(here, request)
+        except ServiceUnavailable as error:
+            return _unavailable_page(request, error) or problems.response_for(error)
         except (StoreError, RequestDataTooBig) as error:
             return problems.response_for(error)
         if to.cell != here.cell:
@@ -216,6 +208,17 @@ class _CarriedSession(SessionBase):
 
     def save(self, must_create: bool = False) -> None:
         self.modified = True
+
+
+def _unavailable_page(request: HttpRequest, error: StoreError) -> HttpResponse | None:
+    if not request.path_info.startswith(("/ui/", "/admin/")) or "HX-Request" in request.headers:
+        return None
+    page = render_to_string("dashboard/cells/unavailable.html", {"detail": error.message})
+    return HttpResponse(
+        page,
+        status=503,
+        headers={"Content-Security-Policy": POLICY, "Cache-Control": "no-store"},
+    )
 
 
 def _destination(here: Membership, request: HttpRequest) -> Destination:

@@ -16,7 +16,7 @@ from buckets import directory
 from buckets.models import ENABLED, Bucket, BucketDocument
 from objstore_core.base.errors import InvalidBucketState, StoreError
 from objstore_core.django_helpers import statements
-from objstore_features.namespace import locks, membership
+from objstore_features.namespace import downtime, locks, membership
 from objstore_features.namespace.directory import codes, feed, names, placement
 from objstore_features.namespace.membership import Membership
 from objstore_features.namespace.mirror import mirrors
@@ -76,6 +76,12 @@ def document_changing(bucket: Bucket, kind: str) -> None:
     for holding in Holding.objects.filter(pk=bucket.id, dormant__has_key=kind):
         del holding.dormant[kind]
         holding.save(update_fields=["dormant"])
+
+
+def require_confirmed(name: str) -> None:
+    unconfirmed = list(membership.require().unconfirmed)
+    if unconfirmed and (cell := statements.one(downtime.AWAITED_BY, unconfirmed, name)):
+        raise directory.waiting(name, cell)
 
 
 def describe(here: Membership, bucket: Bucket) -> names.Described:

@@ -36,7 +36,6 @@ def promote(
 
     A directory that has gone back in time promotes itself in this way, before anybody follows it.
     With `instead_of`, it gives way to a promotion that has happened since that membership.
-    Without it, an operator is acting, and the buckets that wait for silent cells are opened.
     """
     with locks.held(replica.LOCK):
         here = membership.require()
@@ -44,13 +43,8 @@ def promote(
         here = membership.require()
         if instead_of and terms.describe(instead_of) != terms.describe(here):
             raise OperationAborted("Another cell has been promoted meanwhile.")
-        abandoned = () if instead_of else here.unconfirmed - seen.keys()
         if here.is_directory and not here.is_rejoining:
-            if not abandoned:
-                raise InvalidRequest(f"The cell {here.cell} already holds the directory.")
-            confirmation.override(abandoned, actor)
-            time.sleep(2 * namespace.POLL_S)  # until every process serves those buckets
-            return _outcome(here, is_handed_over=True, behind=[])
+            raise InvalidRequest(f"The cell {here.cell} already holds the directory.")
         term = max(at_least_term, 1 + max([here.term, *(one["term"] for one in seen.values())]))
         # A directory that is told of the new term stops, so its copy is final from then on.
         seen = calls.ask_all(here, list(seen), step_down, term=term, to=here.cell)
@@ -64,28 +58,26 @@ def promote(
             replica.replace_identities(here, copy)
             replica.replace_names(here, source)
         _take_over(here, term, copies[source], own, actor)
-        confirmation.override(abandoned, actor)
+        if instead_of is None and (here.is_directory or here.directory not in seen):
+            # The operator has accepted that the silent cells may have changes which this one lacks.
+            confirmation.override(here.unconfirmed - seen.keys(), actor)
     behind = propagation.propagate()
     time.sleep(2 * namespace.POLL_S)  # until every process sends its changes here
-    return _outcome(here, is_handed_over=here.directory in copies, behind=behind)
-
-
-def _outcome(here: Membership, *, is_handed_over: bool, behind: list[str]) -> dict[str, Any]:
     return {
         "directory": here.cell,
         "former_directory": here.directory,
-        "is_handed_over": is_handed_over,
+        "is_handed_over": here.directory in copies,
         "cells_behind": behind,
     }
 
 
 def unheard_cells() -> list[str]:
-    """The cells that do not answer, and may have changes that a promotion would miss."""
+    """The cells that do not answer, unless the directory can hand over all its changes."""
     here = membership.require()
     seen = terms.exchange_with(here, here.others)
     here = membership.require()
     if here.directory in seen or (here.is_directory and not here.is_rejoining):
-        return sorted(here.unconfirmed - seen.keys())
+        return []
     return [cell for cell in here.others if cell not in seen]
 
 

@@ -1,25 +1,26 @@
 """After downtime, finds out whether other cells have taken over this cell's buckets. Blocking.
 
-Until a cell is confirmed, `routing` refuses requests for the buckets whose standby it holds.
+Until a cell is confirmed, `routing` refuses requests for the buckets of which it has a copy.
 """
 
 from __future__ import annotations
 
 from collections.abc import Collection
 
-from django.db.models import Count
 from django.db.models.functions import Now
 
-from buckets.models import NamespaceEntry
+from objstore_core.base.errors import InvalidRequest
 from objstore_core.django_helpers import statements
 from objstore_core.tenants import audit
-from objstore_features.namespace import membership, reconcile
+from objstore_features.namespace import downtime, membership, reconcile
 from objstore_features.namespace.directory import terms
 from objstore_features.namespace.membership import Membership
 from objstore_features.namespace.models import Lease
 
 EVERY_S = 0.5
-_CLEAR = "UPDATE namespace_state SET unconfirmed = unconfirmed - %s::text[]"
+_CLEAR = f"""
+UPDATE namespace_state s SET running_at = now(), unconfirmed = {downtime.UNCONFIRMED} - %s::text[]
+"""
 
 
 def confirm_cells(here: Membership) -> None:
@@ -27,6 +28,40 @@ def confirm_cells(here: Membership) -> None:
     if here.is_armed:
         leased = Lease.objects.filter(peer__in=here.unconfirmed, valid_until__gt=Now())
         _clear([lease.peer for lease in leased])
+    _ask(here)
+
+
+def confirm(cell: str, actor: str) -> int:
+    """An operator's decision to stop waiting for a cell. Returns how many buckets waited."""
+    here = membership.require()
+    if here.find(cell).name not in here.unconfirmed:
+        raise InvalidRequest(f"This cell is not waiting for {cell}.")
+    count = waiting_buckets(here).get(cell, 0)
+    if differing := _ask(here) & {cell, here.directory}:
+        raise InvalidRequest(
+            f"The cell {min(differing)} answers, and its copy of the directory differs from this"
+            " one. Make sure that this cell's port runs. If the directory is lost, run"
+            " `objstore namespace promote`."
+        )
+    override([cell], actor)
+    return count
+
+
+def override(cells: Collection[str], actor: str) -> None:
+    for cell in sorted(cells):
+        audit.record(actor, "namespace.confirm", cell)
+    _clear(cells)
+
+
+def waiting_buckets(here: Membership) -> dict[str, int]:
+    """How many buckets wait for each cell."""
+    if not here.unconfirmed:
+        return {}
+    return dict(statements.rows(downtime.COUNTS, list(here.unconfirmed)))
+
+
+def _ask(here: Membership) -> set[str]:
+    """Confirm what the answers allow. Returns the cells whose copies may be newer."""
     answers = terms.exchange_with(here, sorted({*here.unconfirmed, here.directory} - {here.cell}))
     here, own = membership.require(), terms.own_copy()
     confirmed = {
@@ -38,22 +73,10 @@ def confirm_cells(here: Membership) -> None:
         # A directory of 0.4.0 does not say whom it has confirmed.
         confirmed |= here.unconfirmed - {*answers[here.directory].get("unconfirmed", here.cells)}
     _clear(confirmed & here.unconfirmed)
-
-
-def override(cells: Collection[str], actor: str) -> None:
-    """An operator has decided to carry on without these cells."""
-    for cell in sorted(cells):
-        audit.record(actor, "namespace.confirm", cell)
-    _clear(cells)
-
-
-def waiting_buckets(here: Membership) -> dict[str, int]:
-    """How many buckets wait for each cell."""
-    entries = NamespaceEntry.objects.filter(cell=here.cell, standby__in=here.unconfirmed)
-    return dict(entries.values_list("standby").annotate(count=Count("*")).order_by("standby"))
+    return answers.keys() - confirmed
 
 
 def _clear(cells: Collection[str]) -> None:
     if cells:
-        reconcile.close_replaced(membership.require())
+        reconcile.follow_homes(membership.require())
         statements.changed(_CLEAR, list(cells))

@@ -14,6 +14,7 @@ from django.db import transaction
 from django.db.models import Exists, OuterRef
 from django.db.models.functions import Now
 
+from buckets import directory
 from buckets.values import BucketView
 from objects import blocking
 from objects.models import Version
@@ -60,6 +61,7 @@ def connect(link: Link, principal: Principal) -> Iterator[Target]:
     target: Target
     try:
         remote = links.remote_of(bucket, link.destination)
+        directory.require_confirmed(bucket.name, None if remote else link.target_bucket)
         if remote is None:
             target = LocalTarget(
                 blocking.store(), links.local_destination(bucket, link.destination), principal

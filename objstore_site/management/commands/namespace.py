@@ -18,7 +18,7 @@ from objstore_core.base.wording import counted
 from objstore_core.django_helpers.commands import ACTOR, Answer, NounCommand, Options, table
 from objstore_features.namespace import membership, notices, placing, resolving, status
 from objstore_features.namespace.directory import cells, promotion, propagation, replica
-from objstore_features.namespace.failover import service
+from objstore_features.namespace.failover import confirmation, service
 from objstore_features.namespace.mirror import lag
 from objstore_features.namespace.models import CellStatus, Mirror
 from objstore_features.namespace.transport import calls
@@ -52,6 +52,9 @@ class Command(NounCommand):
             "--yes", action="store_true", help="Do not ask on a terminal if changes may be missing."
         )
         self._failover_verbs()
+        self.verb(
+            "confirm", self.confirm_cell, "Open the buckets that wait for an answer from a cell."
+        ).add_argument("cell", metavar="CELL", help="A cell that is lost, or took nothing over.")
         self.verb("rotate-secret", self.rotate_secret, "Replace the secret that the cells share.")
         self.verb("dismiss", self.dismiss, "Clear this cell's notices of conflicts and failovers.")
         remove = self.verb("remove", self.remove, "Remove a cell that is shut down for good.")
@@ -208,6 +211,12 @@ class Command(NounCommand):
                 f" {counted(left, 'bucket')}, such as {outcome['examples'][0]}."
             )
         return outcome if options["json"] else outcome | {"incomplete": len(outcome["incomplete"])}
+
+    def confirm_cell(self, options: Options) -> Answer:
+        count = confirmation.confirm(options["cell"], ACTOR)
+        time.sleep(2 * namespace.POLL_S)  # until every process serves them
+        text = f"This cell no longer waits for {options['cell']} ({counted(count, 'bucket')})."
+        return {"buckets": count} if options["json"] else text
 
     def failback(self, options: Options) -> Answer:
         outcomes = placing.fail_back(options["cell"], ACTOR)

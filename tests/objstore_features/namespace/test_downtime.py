@@ -1,18 +1,35 @@
 """After downtime, a cell serves a bucket only once it knows that its standby has not taken over."""
 
 from datetime import timedelta
+from types import SimpleNamespace
 
 import pytest
 
+from buckets.models import Bucket, NamespaceEntry
 from objstore_core.base import clock, namespace
 from objstore_core.base.errors import InvalidRequest
 from objstore_core.django_helpers import statements
-from objstore_features.namespace import downtime, membership, status
+from objstore_core.jobs.step import NotYet
+from objstore_features.namespace import downtime, membership, routing, status
 from objstore_features.namespace.directory import promotion, terms
 from objstore_features.namespace.failover import confirmation
-from objstore_features.namespace.models import AutoFailover, Cell, Lease, Namespace, SyncState
+from objstore_features.namespace.mirror import roles
+from objstore_features.namespace.models import (
+    AutoFailover,
+    Cell,
+    Holding,
+    Lease,
+    Mirror,
+    Namespace,
+    SyncState,
+)
 from objstore_features.namespace.transport import calls
+from objstore_features.replication.errors import Down
+from objstore_features.replication.models import Link
+from objstore_features.replication.sending import sender
 from tests.support.armed_cell import add_bucket, arm
+from tests.support.commands import run
+from workers.handlers.versions.batch import batch
 
 BOTH = {"north", "west"}
 
@@ -25,7 +42,8 @@ def answers(database, monkeypatch):
     add_bucket("photos")
     add_bucket("alone", standby="")
     SyncState.objects.update(synced=clock.now() - timedelta(hours=1))
-    statements.changed(downtime.AT_START)
+    statements.changed(downtime.HEARTBEAT)
+    SyncState.objects.update(running_at=clock.now() + timedelta(hours=1))  # no further gap
     given = {}
 
     def ask_all(here, cells, function, **arguments):
@@ -51,28 +69,16 @@ def follow(directory):
     Namespace.objects.update(directory=directory)
 
 
-@pytest.mark.parametrize(
-    ("statement", "gap_s", "expected"),
-    [
-        ("AT_START", None, BOTH),
-        ("AT_START", 16, BOTH),
-        ("AT_START", 0, set()),
-        ("HEARTBEAT", None, set()),
-        ("HEARTBEAT", 30, set()),
-        ("HEARTBEAT", 61, BOTH),
-    ],
-)
-def test_only_a_gap_in_the_heartbeat_counts_as_downtime(answers, statement, gap_s, expected):
+@pytest.mark.parametrize(("gap_s", "expected"), [(None, BOTH), (16, BOTH), (0, set())])
+def test_a_gap_in_the_heartbeat_counts_at_once_and_is_remembered(answers, gap_s, expected):
+    SyncState.objects.update(unconfirmed=None)
     earlier = "now() - make_interval(secs => %s)"
-    statements.changed(
-        f"UPDATE namespace_state SET unconfirmed = NULL, running_at = {earlier}", gap_s
-    )
+    statements.changed(f"UPDATE namespace_state SET running_at = {earlier}", gap_s)
 
-    statements.changed(getattr(downtime, statement))
     assert unconfirmed() == expected
-    statements.changed(downtime.HEARTBEAT)
-    statements.changed(downtime.AT_START)
-    assert unconfirmed() == expected
+    for _ in range(2):
+        statements.changed(downtime.HEARTBEAT)
+        assert unconfirmed() == expected
 
 
 @pytest.mark.parametrize(("is_recovered", "expected"), [(False, set()), (True, BOTH)])
@@ -80,7 +86,7 @@ def test_a_cell_port_without_a_heartbeat_counts_as_running(answers, is_recovered
     SyncState.objects.update(running_at=None, unconfirmed=None, is_rejoining=is_recovered)
     terms.record_origin()
 
-    statements.changed(downtime.AT_START)
+    statements.changed(downtime.HEARTBEAT)
     assert unconfirmed() == expected
 
 
@@ -119,20 +125,71 @@ def test_a_valid_lease_confirms_a_silent_cell(answers, hours, is_armed, left):
     assert after_a_round() == left
 
 
-def test_status_names_the_command_that_opens_the_buckets_without_a_new_term(answers):
-    answers["north"] = {"position": 10**6}
+def test_status_names_the_command_that_opens_the_buckets(answers):
     [problem] = [one for one in status.describe()["problems"] if "refuses requests" in one]
     assert "1 bucket that may have failed over to west" in problem
-    assert promotion.unheard_cells() == ["west"]
+    assert "namespace confirm west" in problem
 
-    assert promotion.promote("operator")["directory"] == "east"
+    assert "(1 bucket)" in run("namespace", "confirm", "west")
 
     assert (unconfirmed(), membership.require().term) == ({"north"}, 1)
-    assert statements.rows(
-        "SELECT actor, subject FROM audit WHERE action = 'namespace.confirm'"
-    ) == [("operator", "west")]
-    with pytest.raises(InvalidRequest, match="already holds"):
-        promotion.promote("operator")
+    assert statements.one("SELECT subject FROM audit WHERE action = 'namespace.confirm'") == "west"
+    with pytest.raises(InvalidRequest, match="not waiting"):
+        confirmation.confirm("west", "operator")
+
+
+@pytest.mark.parametrize("cell", ["west", "north"])
+def test_an_operator_cannot_confirm_while_the_cell_or_the_directory_has_news(answers, cell):
+    follow("north")
+    answers[cell] = {"position": 10**6}
+
+    with pytest.raises(InvalidRequest, match=f"{cell} answers"):
+        confirmation.confirm("west", "operator")
+    assert unconfirmed() == BOTH
+
+
+@pytest.mark.parametrize(
+    ("purpose", "failed_from", "peer_incarnation", "count"),
+    [
+        ("standby", "", "", 1),
+        ("move", "", "a", 1),
+        ("watch", "", "", 1),
+        ("drop", "", "a", 0),
+        ("standby", "north", "", 0),
+        ("standby", "north", "a", 1),
+    ],
+)
+def test_a_bucket_waits_for_every_copy_that_a_failover_could_open(
+    answers, purpose, failed_from, peer_incarnation, count
+):
+    entries = NamespaceEntry.objects.filter(name="alone")
+    entries.update(failed_from=failed_from)
+    Mirror.objects.create(
+        bucket_id=entries.get().id, cell="north", purpose=purpose, peer_incarnation=peer_incarnation
+    )
+
+    assert confirmation.waiting_buckets(membership.require()).get("north", 0) == count
+
+
+@pytest.mark.parametrize(("source", "target"), [("photos", "alone"), ("alone", "photos")])
+def test_batch_jobs_and_replication_wait(answers, source, target):
+    job = SimpleNamespace(detail={"work": {"bucket": source, "dest_bucket": target}})
+    with pytest.raises(NotYet, match="photos may have failed over"):
+        next(batch("", None, job))
+
+    link = Link(bucket=Bucket.objects.get(name=source), destination=f"arn:aws:s3:::{target}")
+    with pytest.raises(Down, match="photos may have failed over"), sender.connect(link, None):
+        pass
+
+
+@pytest.mark.parametrize(
+    ("epoch", "role", "home"), [(1, "", "east"), (0, "", "west"), (1, "former", "west")]
+)
+def test_an_outdated_entry_leads_no_request_away_from_the_new_home(answers, epoch, role, home):
+    roles.set_role(add_bucket("taken-over", cell="west", standby="east"), role)
+    Holding.objects.update(epoch=epoch)
+
+    assert statements.one(routing._ENTRY, "taken-over") == home
 
 
 @pytest.mark.parametrize(("is_automatic", "left"), [(True, BOTH), (False, set())])

@@ -14,7 +14,6 @@ pytestmark = pytest.mark.django_db
 
 def test_a_promotion_without_the_directory_needs_consent(monkeypatch):
     here = SimpleNamespace(directory="east", others=["east", "north"], is_directory=False)
-    here.unconfirmed = frozenset()
     answers = {"north": {}}
     promote = mock.Mock(return_value={"cells_behind": [], "is_handed_over": True})
     monkeypatch.setattr(promotion, "membership", SimpleNamespace(require=lambda: here))

@@ -9,18 +9,20 @@ from datetime import datetime
 from http import HTTPStatus
 from typing import Any
 
+from buckets import directory
 from objects import blocking
 from objects.services.batches import batch_prefix, emptying
 from objects.services.batches.batch import Result
 from objects.services.batches.batch_jobs import Tally, parse_detail
-from objstore_core.base.errors import StoreError
+from objstore_core.base.errors import ServiceUnavailable, StoreError
 from objstore_core.base.request_context import RequestContext, acting_as
 from objstore_core.jobs.catalogue import BATCH
-from objstore_core.jobs.step import GiveUp, Step
+from objstore_core.jobs.step import GiveUp, NotYet, Step
 from workers.runtime.context import Context
 from workers.runtime.registry import handles
 
 PAGE_KEYS = 200
+_UNCONFIRMED_WAIT_S = 5
 
 
 @dataclass(slots=True)
@@ -35,7 +37,12 @@ class EmptyingTally(Tally):
 @handles(BATCH)
 def batch(subject: str, cursor: Any, context: Context) -> Iterator[Step]:
     """One page per step. A server error retries the page; other errors are reported per key."""
-    is_emptying = context.detail["work"]["operation"] == emptying.OPERATION
+    work = context.detail["work"]
+    try:
+        directory.require_confirmed(work["bucket"], work.get("dest_bucket"))
+    except ServiceUnavailable as error:
+        raise NotYet(error.message, after_s=_UNCONFIRMED_WAIT_S) from error
+    is_emptying = work["operation"] == emptying.OPERATION
     yield from (_empty_bucket if is_emptying else _run_prefix)(cursor or {}, context)
 
 

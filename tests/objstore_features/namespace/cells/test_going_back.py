@@ -239,6 +239,8 @@ def test_a_cell_that_returns_cut_off_serves_only_buckets_without_a_standby(east,
             } == {"ServiceUnavailable"}
             west.rest("GET", f"buckets/{bucket}", 503)
         assert "may have failed over to east" in str(west.problems())
+        west.store.manage("namespace", "confirm", "east")
+        assert read(west.patient, stayed, "k") == b"data"
 
     wait_until_connected(east, west)
     wait_for_standby(moved, east, west)
