@@ -83,6 +83,7 @@ def test_a_home_that_was_rolled_back_keeps_a_new_policy_and_revives_nothing(east
     east.link.is_cut = True
     erased = put(west, bucket, "erased")
     with west.snapshot():
+        west.store.manage("namespace", "confirm", "east")
         west.patient.delete_object(Bucket=bucket, Key="erased", VersionId=erased)
         east.link.is_cut = False
         wait_until_connected(east, west)
@@ -92,6 +93,8 @@ def test_a_home_that_was_rolled_back_keeps_a_new_policy_and_revives_nothing(east
         east.wait(lambda: east.sql(tagging, bucket), "the tags")
         wait_for_standby(bucket, west, east)
         east.link.is_cut = True
+    assert read(west.s3, bucket, "erased") == "ServiceUnavailable"
+    west.store.manage("namespace", "confirm", "east")
     resource = f"arn:aws:s3:::{bucket}/secret"
     statement = {"Effect": "Deny", "Principal": "*", "Action": "s3:GetObject", "Resource": resource}
     west.patient.put_bucket_policy(Bucket=bucket, Policy=json.dumps({"Statement": [statement]}))
