@@ -24,7 +24,7 @@ from objstore_features.namespace.transport.calls import operation
 
 log = logging.getLogger("objstore_namespace.catching_up")
 
-# For a cell that may have taken buckets over, and may be starting too. Then only those wait.
+# How long all requests wait for an unconfirmed cell, which may be starting too.
 ANSWER_WITHIN_S = 20.0
 # Another cell may be ahead although the directory, which alone can send the changes, is lost.
 MAX_WAIT_S = 60.0

@@ -18,6 +18,7 @@ from objstore_features.namespace.membership import Membership
 from objstore_features.namespace.models import Lease
 
 EVERY_S = 0.5
+_IS_RUNNING = "SELECT running_at > now() - make_interval(secs => %s) FROM namespace_state"
 _CLEAR = f"""
 UPDATE namespace_state s SET running_at = now(), unconfirmed = {downtime.UNCONFIRMED} - %s::text[]
 """
@@ -36,6 +37,8 @@ def confirm(cell: str, actor: str) -> int:
     here = membership.require()
     if here.find(cell).name not in here.unconfirmed:
         raise InvalidRequest(f"This cell is not waiting for {cell}.")
+    if not statements.one(_IS_RUNNING, downtime.MAX_GAP_S):
+        raise InvalidRequest("Start this cell first, because a start undoes the confirmation.")
     count = waiting_buckets(here).get(cell, 0)
     if differing := _ask(here) & {cell, here.directory}:
         raise InvalidRequest(

@@ -205,6 +205,14 @@ def test_only_an_operators_promotion_gives_up_on_silent_cells(
     assert unconfirmed() == left
 
 
+def test_a_stopped_cell_refuses_a_confirmation_that_its_start_would_undo(answers):
+    SyncState.objects.update(running_at=clock.now() - timedelta(hours=1))
+
+    with pytest.raises(InvalidRequest, match="Start this cell first"):
+        confirmation.confirm("west", "operator")
+    assert unconfirmed() == BOTH
+
+
 def test_a_removed_cell_is_not_waited_for(answers):
     SyncState.objects.update(unconfirmed=["west", "removed"])
 
