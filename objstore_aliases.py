@@ -22,6 +22,29 @@ if TYPE_CHECKING:
 # `OLD -> NEW` renames a module, or a package with all that is in it. `OLD -> NEW: a b` moves the
 # modules a and b from one package to another. Within OLD, a renamed package has its new name.
 _TABLE = """
+# Paths of 0.5.0
+objstore_site.console -> objstore_site.processes: admin_app
+objstore_site.hosts -> objstore_site.home: membership remembered
+objstore_site.hosts -> objstore_site.system: findings network
+objstore_site.local -> objstore_site.embedded: passwd_entry postgres postgres_failure postgres_lock postgres_upgrade
+objstore_site.local -> objstore_site.embedded: programs redis servers startup_progress wal
+objstore_site.local -> objstore_site.home: ballast credentials database_path drives ownership
+objstore_site.local -> objstore_site.hosts: durability
+objstore_site.local -> objstore_site.preparation: nodes
+objstore_site.local -> objstore_site.processes: ports
+objstore_site.local -> objstore_site.supervision: adoption child fork_server interpreter on_demand terminal
+objstore_site.local -> objstore_site.system: complaint marks pid_files privileges temporary waiting
+objstore_site.local.home -> objstore_site.home.directory
+objstore_site.preparation -> objstore_site.schema: foreign_tables functions recorded_sql recording
+objstore_site.preparation -> objstore_site.system: ahead
+objstore_site.preparation.schema -> objstore_site.schema.migrating
+objstore_site.recovery -> objstore_site.home: last_run
+objstore_site.recovery.automatic -> objstore_site.preparation.recovery
+objstore_site.server -> objstore_features.minio_config: variables
+objstore_site.server -> objstore_site.command_line: database_probe shared_environment
+objstore_site.server -> objstore_site.home: contents record
+objstore_site.startup -> objstore_site.home: location
+storage_nodes.node -> storage_nodes.volumes: mounts probe system_disk
 # Paths of 0.4.0
 objstore_site.server -> objstore_features.minio_config: brokers identity webhooks
 # Paths of 0.3.0
@@ -59,7 +82,7 @@ objstore_features.replication -> objstore_features.replication.sending: admissio
 objstore_features.replication -> objstore_features.replication.sending: report_text sender
 objstore_features.replication -> objstore_features.replication.transfers: backlog changes links pump resync
 objstore_features.replication -> objstore_features: importing
-objstore_site -> objstore_site.preparation: functions
+objstore_site -> objstore_site.schema: functions
 objstore_site.backups -> objstore_site.recovery
 objstore_site.failover.recovery -> objstore_site.recovery.lost_database
 objstore_site.ha -> objstore_site.failover

@@ -22,7 +22,7 @@ import requests
 from benchmarks import compare, delay, s3
 from benchmarks.own_store import own_store
 from benchmarks.peers import INSTALLED, PEERS, Server, minio_environment
-from objstore_site.local import programs
+from objstore_site.embedded import programs
 from tests.support.local_store import wait_for
 
 ADDRESS = "10.99.0.1"

@@ -16,7 +16,7 @@ from dataclasses import dataclass
 from pathlib import Path
 
 from benchmarks.client import Access, Fault, Signer, once
-from objstore_site.local import programs
+from objstore_site.embedded import programs
 from tests.support.local_store import free_ports
 
 INSTALLED = programs.FETCHED.with_name("peers")

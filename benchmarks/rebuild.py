@@ -23,7 +23,7 @@ from uuid import UUID, uuid4
 import psycopg
 
 from objstore_core.base import config as configuration
-from objstore_site.local.postgres import EmbeddedPostgres, create_database
+from objstore_site.embedded.postgres import EmbeddedPostgres, create_database
 from storage_nodes.formats.shard_name import JournalName
 from storage_nodes.journal.format import START, Encoder, JournalHeader
 from storage_nodes.node.identity import FORMAT, IDENTITY

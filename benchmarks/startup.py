@@ -19,7 +19,7 @@ from benchmarks.client import Access, Fault, Signer, once
 from benchmarks.peers import INSTALLED
 from benchmarks.s3 import table_row
 from objstore_core.base.isolation import PACKAGES
-from objstore_site.local import programs
+from objstore_site.embedded import programs
 from tests.support.local_store import free_ports
 from tests.support.repository import REPOSITORY
 

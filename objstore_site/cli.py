@@ -11,9 +11,8 @@ from objstore_core.base.config import environment
 from objstore_core.base.settings.common import common_settings_help
 from objstore_core.base.settings.flags import settings_parser
 from objstore_core.base.version import VERSION
-from objstore_site.command_line import catalogue
-from objstore_site.local import temporary
-from objstore_site.server import shared_environment
+from objstore_site.command_line import catalogue, shared_environment
+from objstore_site.system import temporary
 
 
 def main() -> int:

@@ -20,8 +20,7 @@ from objstore_core.base.request_context import acting_as
 from objstore_core.base.settings.flags import consume_flags
 from objstore_core.django_helpers.commands import command_context
 from objstore_site.command_line import catalogue, guard
-from objstore_site.hosts import membership
-from objstore_site.recovery import last_run
+from objstore_site.home import last_run, membership
 from objstore_site.running import reach_running_store
 from objstore_site.startup import copies
 
@@ -97,7 +96,7 @@ def _load_django(arguments: list[str]) -> None:
 
 def _load_store_command(name: str) -> None:
     """The store's own commands show no admin page, and those pages import most features."""
-    from objstore_site.console.admin_app import DeferrableAdminConfig  # noqa: PLC0415
+    from objstore_site.processes.admin_app import DeferrableAdminConfig  # noqa: PLC0415
 
     DeferrableAdminConfig.is_deferred = settings.SETTINGS_MODULE == "objstore_site.settings"
     django.setup()

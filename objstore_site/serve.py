@@ -25,21 +25,21 @@ from objstore_core.base.isolation import python_command
 from objstore_core.base.observability import logs
 from objstore_core.base.settings.flags import consume_flags, settings_parser
 from objstore_site import locks
-from objstore_site.hosts import membership
-from objstore_site.local import privileges
-from objstore_site.local.drives import (
+from objstore_site.home import membership
+from objstore_site.home.drives import (
     all_drives,
     node_count,
     node_drives,
     prefers_threads,
     remembered_drives,
 )
-from objstore_site.local.marks import MARK
 from objstore_site.processes import listeners, worker_pools
 from objstore_site.processes.readiness import announce
 from objstore_site.processes.usable import refuse_unusable_settings
 from objstore_site.running import reach_running_store
 from objstore_site.startup import copies
+from objstore_site.system import privileges
+from objstore_site.system.marks import MARK
 from storage_nodes.node import added_drives
 
 # Background work yields to the data path where Linux compares processes. Where it compares sessions

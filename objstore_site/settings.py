@@ -24,7 +24,7 @@ DEBUG = _config.console.debug
 ALLOWED_HOSTS = list(_config.console.allowed_hosts)
 
 INSTALLED_APPS = [
-    "objstore_site.console.admin_app.DeferrableAdminConfig",
+    "objstore_site.processes.admin_app.DeferrableAdminConfig",
     "django.contrib.auth",
     "django.contrib.contenttypes",
     "django.contrib.sessions",

@@ -14,8 +14,8 @@ import psycopg
 
 from benchmarks.growth import fill
 from objstore_core.base.config import Config
-from objstore_site.local.home import Home
-from objstore_site.local.postgres import EmbeddedPostgres
+from objstore_site.embedded.postgres import EmbeddedPostgres
+from objstore_site.home.directory import Home
 from storage_nodes.node import keyfile
 from tests.support.accounts import patient_client
 from tests.support.local_store import LocalStore, wait_for

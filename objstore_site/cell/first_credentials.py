@@ -6,8 +6,8 @@ from objstore_core.base.config import config
 from objstore_features.namespace.membership import Membership
 from objstore_features.namespace.transport import calls
 from objstore_features.namespace.transport.calls import operation
-from objstore_site.local import credentials
-from objstore_site.local.home import Home
+from objstore_site.home import credentials
+from objstore_site.home.directory import Home
 
 SHARED = (
     "access_key",

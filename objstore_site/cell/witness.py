@@ -18,8 +18,8 @@ from objstore_core.base.settings.flags import consume_flags, settings_parser
 from objstore_site.cell.leases import first_start
 from objstore_site.cell.leases.member import Member
 from objstore_site.failover.members import taken_port
-from objstore_site.hosts.network import listening_ip
-from objstore_site.local.child import shorten
+from objstore_site.supervision.child import shorten
+from objstore_site.system.network import listening_ip
 
 
 def build_parser() -> argparse.ArgumentParser:

@@ -14,6 +14,7 @@ from msgspec.structs import replace
 from objstore_core.base.config import config
 from objstore_core.base.errors import InvalidRequest, StoreError
 from objstore_core.base.observability import logs
+from objstore_site.embedded import programs
 from objstore_site.failover import certificates, members
 from objstore_site.failover.agent import Agent
 from objstore_site.failover.database import DatabaseState
@@ -22,8 +23,7 @@ from objstore_site.failover.reports import Report, view_file
 from objstore_site.failover.roster import Roster
 from objstore_site.failover.rotation import Step
 from objstore_site.failover.site import Site
-from objstore_site.hosts.network import listening_ip
-from objstore_site.local import programs
+from objstore_site.system.network import listening_ip
 
 
 class Endpoints:

@@ -20,6 +20,8 @@ from msgspec.structs import replace
 from objstore_core.base import clock
 from objstore_core.base.errors import InvalidRequest
 from objstore_core.base.observability import metrics
+from objstore_site.embedded import startup_progress
+from objstore_site.embedded.servers import max_connections
 from objstore_site.failover import (
     certificates,
     etcd,
@@ -48,9 +50,7 @@ from objstore_site.failover.reports import Report, View, health_of, view_file
 from objstore_site.failover.roster import Host, Profile, Roster
 from objstore_site.failover.site import Site, replace_quickly
 from objstore_site.failover.witness import Witness
-from objstore_site.hosts import membership
-from objstore_site.local import startup_progress
-from objstore_site.local.servers import max_connections
+from objstore_site.home import membership
 from storage_nodes.node import keyfile, tls
 
 log = logging.getLogger("objstore_site.ha.agent")

@@ -14,10 +14,12 @@ import psycopg
 from psycopg.conninfo import make_conninfo
 
 from objstore_core.base.db.conninfo import SILENCE
+from objstore_site.embedded import programs
+from objstore_site.embedded.postgres import USER
 from objstore_site.failover.site import Site
-from objstore_site.hosts.membership import POSTGRES_PORT
-from objstore_site.local import database_path, privileges, programs
-from objstore_site.local.postgres import USER
+from objstore_site.home import database_path
+from objstore_site.home.membership import POSTGRES_PORT
+from objstore_site.system import privileges
 
 _TIMEOUT_S = 5
 # For the WAL that is written during the copy, beyond the reserve below which writes are refused.

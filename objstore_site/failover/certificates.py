@@ -10,7 +10,7 @@ import ssl
 import tempfile
 
 from objstore_site.failover.rotation import Rotation, Stage
-from objstore_site.hosts.membership import Membership
+from objstore_site.home.membership import Membership
 from storage_nodes.node import tls
 
 

@@ -12,8 +12,9 @@ from collections.abc import Iterator
 from contextlib import contextmanager
 from pathlib import Path
 
+from objstore_site.embedded import wal
 from objstore_site.failover.site import Site
-from objstore_site.local import database_path, wal
+from objstore_site.home import database_path
 
 _UNFINISHED, _VERIFIED, _REPLACED, _DISCARDED = "cloning", "cloned", "replaced", "discarded"
 

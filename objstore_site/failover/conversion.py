@@ -5,13 +5,13 @@ from __future__ import annotations
 from collections.abc import Callable, Collection
 
 from objstore_core.base.errors import InvalidRequest
+from objstore_site.embedded.programs import FETCHED_WITHIN_S
 from objstore_site.failover import selection
 from objstore_site.failover.client import Agents, primary_of
 from objstore_site.failover.reports import Report
 from objstore_site.failover.roster import Role, Roster
 from objstore_site.failover.site import Site
-from objstore_site.local.programs import FETCHED_WITHIN_S
-from objstore_site.local.waiting import NotInTime, wait_until
+from objstore_site.system.waiting import NotInTime, wait_until
 
 _PRIMARY_WITHIN_S = 300.0
 # Cloning a large database may take longer; it continues without the command.

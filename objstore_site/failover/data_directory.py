@@ -15,14 +15,16 @@ from pathlib import Path
 
 from objstore_core.base import clock
 from objstore_core.base.io.files import replace_durably
+from objstore_site.embedded import wal
+from objstore_site.embedded.postgres import EmbeddedPostgres, create_database
+from objstore_site.embedded.postgres_lock import DataDirectoryLock, in_use_message
 from objstore_site.failover import clones
 from objstore_site.failover.roster import Roster
 from objstore_site.failover.site import Site
-from objstore_site.hosts.membership import POSTGRES_PORT
-from objstore_site.local import database_path, privileges, wal
-from objstore_site.local.complaint import Complaint
-from objstore_site.local.postgres import EmbeddedPostgres, create_database
-from objstore_site.local.postgres_lock import DataDirectoryLock, in_use_message
+from objstore_site.home import database_path
+from objstore_site.home.membership import POSTGRES_PORT
+from objstore_site.system import privileges
+from objstore_site.system.complaint import Complaint
 from storage_nodes.journal.timelines import RECOVERY_MARK
 
 _REPLACING = "replacing"

@@ -13,8 +13,8 @@ import psycopg
 from psycopg import sql
 
 from objstore_core.base.errors import InvalidRequest
+from objstore_site.embedded.postgres import USER
 from objstore_site.failover.reports import Standby
-from objstore_site.local.postgres import USER
 
 _TIMEOUT_S = 3.0
 _WAL_SEGMENT_BYTES = 16 << 20

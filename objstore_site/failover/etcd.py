@@ -10,7 +10,7 @@ from typing import Any
 import aiohttp
 
 from objstore_site.failover.members import ETCD_CLIENT_PORT, peer_url
-from objstore_site.hosts.network import bracketed
+from objstore_site.system.network import bracketed
 
 PREFIX = "/service/objstore/"
 LEADER, PATRONI_CONFIG = f"{PREFIX}leader", f"{PREFIX}config"

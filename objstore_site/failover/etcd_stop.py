@@ -18,7 +18,7 @@ from objstore_site.failover import certificates
 from objstore_site.failover.members import ETCD_CLIENT_PORT
 from objstore_site.failover.roster import Roster
 from objstore_site.failover.site import Site
-from objstore_site.local.child import Child
+from objstore_site.supervision.child import Child
 
 _TIMEOUT_S = 3.0
 _FAILURES = (OSError, http.client.HTTPException, ValueError, KeyError)

@@ -10,10 +10,10 @@ from contextlib import suppress
 from pathlib import Path
 
 from objstore_core.base.io.files import replace_durably
+from objstore_site.embedded import programs
+from objstore_site.embedded.programs import Version
 from objstore_site.failover.reports import View
 from objstore_site.failover.site import Site
-from objstore_site.local import programs
-from objstore_site.local.programs import Version
 
 # etcd's upgrade guides require these patch releases before the next minor release.
 _UPGRADABLE_FROM: dict[Version, Version] = {(3, 5): (3, 5, 26), (3, 6): (3, 6, 11)}

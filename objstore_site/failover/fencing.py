@@ -14,14 +14,14 @@ import aiohttp
 import psutil
 
 from objstore_core.base import clock
+from objstore_site.embedded.postgres import EmbeddedPostgres
 from objstore_site.failover.etcd import LEADER, PATRONI_CONFIG, Etcd, EtcdError
 from objstore_site.failover.guards import Patroni
 from objstore_site.failover.members import patroni_file
 from objstore_site.failover.reports import Report
 from objstore_site.failover.roster import Roster
 from objstore_site.failover.site import Site
-from objstore_site.local import pid_files
-from objstore_site.local.postgres import EmbeddedPostgres
+from objstore_site.system import pid_files
 
 log = logging.getLogger("objstore_site.ha.guards")
 

@@ -15,7 +15,7 @@ from objstore_site.failover.etcd import LEADER, Entry, Etcd
 from objstore_site.failover.members import PATRONI_PORT, patroni_url
 from objstore_site.failover.reports import Report
 from objstore_site.failover.roster import Host, Roster
-from objstore_site.hosts.membership import POSTGRES_PORT
+from objstore_site.home.membership import POSTGRES_PORT
 
 log = logging.getLogger("objstore_site.ha.guards")
 

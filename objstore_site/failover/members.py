@@ -7,12 +7,13 @@ from pathlib import Path
 from typing import Any
 
 from objstore_core.base.config import Config
+from objstore_site.embedded import programs
+from objstore_site.embedded.postgres import TUNING, USER, memory_settings
 from objstore_site.failover.roster import Roster
 from objstore_site.failover.site import Site
-from objstore_site.hosts.membership import POSTGRES_PORT, REDIS_PORT
-from objstore_site.hosts.network import bracketed, listening_ip
-from objstore_site.local import ports, programs
-from objstore_site.local.postgres import TUNING, USER, memory_settings
+from objstore_site.home.membership import POSTGRES_PORT, REDIS_PORT
+from objstore_site.processes import ports
+from objstore_site.system.network import bracketed, listening_ip
 
 ETCD_CLIENT_PORT, ETCD_PEER_PORT, PATRONI_PORT = 2379, 2380, 8008
 HA_PORTS = (ETCD_CLIENT_PORT, ETCD_PEER_PORT, PATRONI_PORT)

@@ -16,8 +16,8 @@ from objstore_core.base.isolation import python_command
 from objstore_site import locks
 from objstore_site.failover.reports import read_view
 from objstore_site.failover.site import Site
-from objstore_site.local.marks import MARK
-from objstore_site.local.plan import REPOSITORY
+from objstore_site.system.installation import REPOSITORY
+from objstore_site.system.marks import MARK
 
 _FIRST_DELAY_S, _LONGEST_DELAY_S = 5.0, 60.0
 _ATTEMPT_FILE = "automatic-merge.json"

@@ -13,7 +13,7 @@ from objstore_site.failover.reports import Health, Report, View, health_of, read
 from objstore_site.failover.roster import Host, Roster
 from objstore_site.failover.site import Site
 from objstore_site.failover.tested_members import TestedHost, TestedMembers
-from objstore_site.local.home import Home
+from objstore_site.home.directory import Home
 from storage_nodes.cluster.members import Database, Members, Mode
 
 

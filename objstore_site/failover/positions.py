@@ -5,10 +5,10 @@ from __future__ import annotations
 import asyncio
 from contextlib import suppress
 
+from objstore_site.embedded import wal
 from objstore_site.failover import data_directory
 from objstore_site.failover.database import DatabaseState
 from objstore_site.failover.site import Site
-from objstore_site.local import wal
 
 _WAIT_S = 0.1
 

@@ -15,7 +15,7 @@ from objstore_site.failover.guards import Patroni
 from objstore_site.failover.members import ETCD_PEER_PORT, PATRONI_PORT, peer_url
 from objstore_site.failover.reports import Health, Report
 from objstore_site.failover.roster import Host, Role, Roster
-from objstore_site.hosts.membership import POSTGRES_PORT
+from objstore_site.home.membership import POSTGRES_PORT
 
 _TIMEOUT_S = 4.0
 # A test that has passed counts for this long, so that one slow answer raises no alarm.

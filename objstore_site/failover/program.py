@@ -10,8 +10,8 @@ from dataclasses import dataclass
 from pathlib import Path
 
 from objstore_core.base.config import environment
-from objstore_site.local import privileges
-from objstore_site.local.marks import MARK
+from objstore_site.system import privileges
+from objstore_site.system.marks import MARK
 
 # What Python needs to find the same packages as the runner.
 _INHERITED = ("PYTHONPATH", "PYTHONHOME", "PYTHONUSERBASE", "LD_LIBRARY_PATH")

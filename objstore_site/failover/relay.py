@@ -16,7 +16,7 @@ from contextlib import suppress
 from pathlib import Path
 
 from objstore_site.failover.roster import Host
-from objstore_site.hosts.membership import REDIS_PORT
+from objstore_site.home.membership import REDIS_PORT
 
 log = logging.getLogger("objstore_site.ha.relay")
 

@@ -10,8 +10,8 @@ import msgspec
 from objstore_core.base import clock
 from objstore_site.failover.roster import Profile, Roster
 from objstore_site.failover.rotation import Progress
-from objstore_site.hosts.network import bracketed
 from objstore_site.locks import has_runner_exited
+from objstore_site.system.network import bracketed
 
 # An agent writes its view about once a second.
 _STALE_AFTER_S = 15.0

@@ -18,8 +18,8 @@ import msgspec
 from objstore_core.base.errors import ConfigurationError, InvalidRequest
 from objstore_core.base.io.files import replace_durably
 from objstore_core.base.names import is_hex
-from objstore_site.hosts import membership
-from objstore_site.local.database_path import sync_directory
+from objstore_site.home import membership
+from objstore_site.home.database_path import sync_directory
 from storage_nodes.node import invitations
 
 _VERSION = 1

@@ -16,6 +16,10 @@ import yaml
 
 from objstore_core.base.config import Config, environment
 from objstore_core.base.io.files import replace_durably
+from objstore_site.embedded import programs
+from objstore_site.embedded.postgres import EmbeddedPostgres, is_alive
+from objstore_site.embedded.redis import EmbeddedRedis
+from objstore_site.embedded.servers import LocalServers, max_connections
 from objstore_site.failover import (
     certificates,
     clones,
@@ -31,17 +35,15 @@ from objstore_site.failover.program import Program
 from objstore_site.failover.reports import View, read_view, view_file
 from objstore_site.failover.roster import Role, Roster
 from objstore_site.failover.site import Site, replace_quickly
-from objstore_site.hosts.membership import POSTGRES_PORT, REDIS_PORT
-from objstore_site.local import database_path, privileges, programs
-from objstore_site.local.child import Child
-from objstore_site.local.complaint import Complaint, RestartNeeded
-from objstore_site.local.interpreter import Interpreter
-from objstore_site.local.marks import MARK
-from objstore_site.local.plan import REPOSITORY
-from objstore_site.local.postgres import EmbeddedPostgres, is_alive
-from objstore_site.local.redis import EmbeddedRedis
-from objstore_site.local.servers import LocalServers, max_connections
+from objstore_site.home import database_path
+from objstore_site.home.membership import POSTGRES_PORT, REDIS_PORT
 from objstore_site.running import Servers, write_servers
+from objstore_site.supervision.child import Child
+from objstore_site.supervision.interpreter import Interpreter
+from objstore_site.system import privileges
+from objstore_site.system.complaint import Complaint, RestartNeeded
+from objstore_site.system.installation import REPOSITORY
+from objstore_site.system.marks import MARK
 
 _STOP_WITHIN_S = 60.0
 

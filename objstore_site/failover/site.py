@@ -17,11 +17,11 @@ from objstore_site.failover import roster as rosters
 from objstore_site.failover import rotation as rotations
 from objstore_site.failover.roster import Host, Profile, Roster
 from objstore_site.failover.rotation import Rotation
-from objstore_site.hosts import membership
-from objstore_site.hosts.membership import FIRST_NODE, Membership
-from objstore_site.hosts.network import bracketed
-from objstore_site.local.drives import node_count
-from objstore_site.local.home import Home
+from objstore_site.home import membership
+from objstore_site.home.directory import Home
+from objstore_site.home.drives import node_count
+from objstore_site.home.membership import FIRST_NODE, Membership
+from objstore_site.system.network import bracketed
 
 
 @dataclass(frozen=True)

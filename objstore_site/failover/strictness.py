@@ -14,8 +14,8 @@ from pathlib import Path
 import psutil
 
 from objstore_core.base.io.files import replace_durably
+from objstore_site.embedded.postgres import EmbeddedPostgres
 from objstore_site.failover.site import Site
-from objstore_site.local.postgres import EmbeddedPostgres
 
 _SETTING = b"synchronous_standby_names = 'ANY 1 (*)'  # set by objstore\n"
 

@@ -5,7 +5,7 @@ from datetime import timedelta
 
 from objstore_core.base import clock, tls
 from objstore_core.base.config import Config
-from objstore_site.hosts.findings import Finding
+from objstore_site.system.findings import Finding
 
 # The same as in the alert ObjstoreCertificateExpiring.
 WARN_BEFORE = timedelta(days=14)

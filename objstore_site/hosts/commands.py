@@ -22,10 +22,12 @@ from objstore_core.jobs.progress_bar import wait_with_progress
 from objstore_core.tenants import audit
 from objstore_site.failover import conversion, members
 from objstore_site.failover.site import Site
-from objstore_site.hosts import maintenance, membership, network, removal, shared_settings
+from objstore_site.home import membership
+from objstore_site.hosts import maintenance, removal, shared_settings
 from objstore_site.keys import cluster_password
 from objstore_site.recovery import lost_database as recovery
 from objstore_site.recovery.cluster import DAMAGE_FOUND, FromBackup, FromOwnCopy
+from objstore_site.system import network
 from storage_nodes.cluster import restarts
 from storage_nodes.models import Drive
 

@@ -25,8 +25,8 @@ from objstore_core.jobs.enqueue import enqueue
 from objstore_core.jobs.models import Job
 from objstore_core.jobs.progress_bar import wait_with_progress
 from objstore_features.backup.destinations.drives import ClusterDrives
-from objstore_site.hosts import membership
-from objstore_site.local.drives import remembered_drives
+from objstore_site.home import membership
+from objstore_site.home.drives import remembered_drives
 from storage_nodes.cluster import draining, drives, holds, policy_record, space
 from storage_nodes.cluster.status_text import size_text
 from storage_nodes.maintenance import layouts

@@ -5,7 +5,7 @@ from __future__ import annotations
 from collections.abc import Iterator
 
 from objstore_core.base.config import Config
-from objstore_site.hosts.findings import Finding
+from objstore_site.system.findings import Finding
 from storage_nodes.cluster import database_disks
 
 

@@ -28,16 +28,17 @@ from objstore_site.hosts import (
     sharing,
     stored_policies,
 )
-from objstore_site.hosts.findings import Finding
 from objstore_site.keys import status as key_status
 from objstore_site.processes import safety
 from objstore_site.recovery import findings as backup_findings
+from objstore_site.system.findings import Finding
 from storage_nodes.cluster.registration import cluster_key
 from storage_nodes.cluster.retired import current_nodes
 from storage_nodes.models import Drive, Node
-from storage_nodes.node import keyfile, system_disk
+from storage_nodes.node import keyfile
 from storage_nodes.node.host import this_host
 from storage_nodes.stores.http import HttpNode
+from storage_nodes.volumes import system_disk
 
 MAX_SKEW_S = 2.0
 _SYNC_CLOCKS = "Run chrony or systemd-timesyncd on every host."

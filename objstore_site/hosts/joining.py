@@ -23,11 +23,12 @@ from objstore_core.base.io.files import replace_durably
 from objstore_site.failover import members, rotation, urls
 from objstore_site.failover import roster as rosters
 from objstore_site.failover.site import Site
-from objstore_site.hosts import membership, network
-from objstore_site.hosts.membership import Membership
-from objstore_site.local.database_path import has_files
-from objstore_site.local.drives import remember_drives, validate_drives
-from objstore_site.local.home import Home
+from objstore_site.home import membership
+from objstore_site.home.database_path import has_files
+from objstore_site.home.directory import Home
+from objstore_site.home.drives import remember_drives, validate_drives
+from objstore_site.home.membership import Membership
+from objstore_site.system import network
 from storage_nodes.node import invitations, tls
 from storage_nodes.node.keyfile import load_or_create
 

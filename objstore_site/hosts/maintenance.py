@@ -10,16 +10,16 @@ from django.db import connection
 from objstore_core.base.config import config
 from objstore_core.django_helpers.commands import ACTOR, Answer, NounCommand, Options
 from objstore_core.tenants import audit
+from objstore_site.embedded import programs
 from objstore_site.failover import overview
 from objstore_site.failover.site import Site
 from objstore_site.failover.tested_members import TestedMembers
+from objstore_site.home.directory import Home
 from objstore_site.hosts import postgres_upgrade
 from objstore_site.keys import cluster_password
-from objstore_site.local import programs
-from objstore_site.local.complaint import Complaint
-from objstore_site.local.home import Home
-from objstore_site.local.waiting import NotInTime, wait_until
 from objstore_site.recovery.restore import refuse_other_owner
+from objstore_site.system.complaint import Complaint
+from objstore_site.system.waiting import NotInTime, wait_until
 
 RESTART_WAIT_S = 300.0
 

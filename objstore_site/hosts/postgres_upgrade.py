@@ -12,15 +12,16 @@ from msgspec.structs import replace
 from objstore_core.base import clock
 from objstore_core.base.config import Config
 from objstore_core.base.errors import InvalidRequest
+from objstore_site.embedded import postgres_upgrade, programs
+from objstore_site.embedded.postgres_lock import DataDirectoryLock, in_use_message
 from objstore_site.failover import data_directory
 from objstore_site.failover.client import Agents, primary_of
 from objstore_site.failover.reports import Report
 from objstore_site.failover.roster import Host, Role, Roster
 from objstore_site.failover.site import Site
-from objstore_site.local import database_path, postgres_upgrade, programs
-from objstore_site.local.home import Home
-from objstore_site.local.postgres_lock import DataDirectoryLock, in_use_message
-from objstore_site.local.waiting import NotInTime, wait_until
+from objstore_site.home import database_path
+from objstore_site.home.directory import Home
+from objstore_site.system.waiting import NotInTime, wait_until
 
 _PAUSED_WITHIN_S = 300.0
 # Ahead of any revision that the coordinator may publish meanwhile.

@@ -17,8 +17,10 @@ from objstore_core.base.config import Config, Swift, config
 from objstore_core.django_helpers.commands import Answer, NounCommand, Options, number
 from objstore_site.failover.roster import Profile
 from objstore_site.failover.site import Site
-from objstore_site.hosts import membership, network, proxy_files
+from objstore_site.home import membership
+from objstore_site.hosts import proxy_files
 from objstore_site.hosts.proxy_files import Backend, Balancer
+from objstore_site.system import network
 from storage_nodes.models import Drive
 
 _RENDERERS = {"nginx": proxy_files.nginx, "haproxy": proxy_files.haproxy}

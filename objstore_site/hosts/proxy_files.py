@@ -5,7 +5,7 @@ from __future__ import annotations
 from dataclasses import dataclass
 
 from objstore_core.base.errors import ConfigurationError
-from objstore_site.hosts.network import bracketed
+from objstore_site.system.network import bracketed
 
 _HEADING = "# From `objstore cluster proxy-config`. Generate it again when the hosts change."
 _NGINX_PROXYING = """\

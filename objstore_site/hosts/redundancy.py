@@ -8,7 +8,7 @@ from buckets.models import Bucket
 from objects.models import RemoteCopy
 from objects.services.reports import durability_report
 from objstore_core.base.config import Config
-from objstore_site.hosts.findings import Finding
+from objstore_site.system.findings import Finding
 from storage_nodes.cluster import default_policy, exposure, holds
 from storage_nodes.cluster.status_text import size_text
 from storage_nodes.node import one_drive

@@ -15,7 +15,7 @@ from objstore_site.failover.client import Agents, offers_drives, primary_of
 from objstore_site.failover.reports import Report
 from objstore_site.failover.roster import Host, Profile, Roster
 from objstore_site.failover.site import Site
-from objstore_site.local.waiting import NotInTime, wait_until
+from objstore_site.system.waiting import NotInTime, wait_until
 from storage_nodes.cluster import draining, drives, holds, redundancy
 from storage_nodes.models import Drive, Node
 

@@ -15,7 +15,7 @@ from objstore_features.backup import status as backup_status
 from objstore_site.failover import overview
 from objstore_site.failover.client import Agents, primary_of
 from objstore_site.failover.site import Site
-from objstore_site.hosts.findings import Finding
+from objstore_site.system.findings import Finding
 from storage_nodes.cluster import database_disks, exposure
 from storage_nodes.cluster import status as storage_status
 from storage_nodes.cluster.members import HostState, Members, Mode, Problem

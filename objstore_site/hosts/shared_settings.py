@@ -15,9 +15,9 @@ from objstore_core.base.settings.sources import normalize_key, unknown_setting
 from objstore_core.base.tls import server_context
 from objstore_core.django_helpers import statements
 from objstore_core.tenants import audit
-from objstore_site.hosts import membership, remembered
-from objstore_site.hosts.findings import Finding
+from objstore_site.home import membership, remembered
 from objstore_site.processes.usable import refuse_unusable_settings
+from objstore_site.system.findings import Finding
 from storage_nodes.models import ClusterSetting
 
 _MAX_VALUE_CHARACTERS = 4096

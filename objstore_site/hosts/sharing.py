@@ -10,7 +10,7 @@ from objstore_features.events.models import EventTarget
 from objstore_features.replication.models import Remote
 from objstore_features.replication.peers import claims, remotes
 from objstore_features.replication.transfers import links
-from objstore_site.hosts.findings import Finding
+from objstore_site.system.findings import Finding
 
 
 def check(config: Config) -> Iterator[Finding]:

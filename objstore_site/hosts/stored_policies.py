@@ -18,7 +18,7 @@ from objstore_core.tenants.iam.models import (
 )
 from objstore_core.tenants.models import AccountUser
 from objstore_core.tenants.policy import variables
-from objstore_site.hosts.findings import Finding
+from objstore_site.system.findings import Finding
 
 FIX = "Correct the policy and save it again. Until then, the statement has its strictest meaning."
 

@@ -16,7 +16,7 @@ from objstore_core.base.config import Config
 from objstore_core.base.errors import ConfigurationError
 from objstore_core.base.key_files import Kind, Phase
 from objstore_core.base.settings.redis_url import RedisAddress
-from objstore_site.hosts import membership
+from objstore_site.home import membership
 from objstore_site.keys.nodes import own_file
 from objstore_site.running import read_servers
 from storage_nodes.node import tls

@@ -21,8 +21,8 @@ from objstore_site.failover.reports import Report
 from objstore_site.failover.roster import Host, Roster
 from objstore_site.failover.rotation import Stage, Step
 from objstore_site.failover.site import Site
-from objstore_site.hosts.membership import REDIS_PORT, Membership
-from objstore_site.local.waiting import NotInTime, wait_until
+from objstore_site.home.membership import REDIS_PORT, Membership
+from objstore_site.system.waiting import NotInTime, wait_until
 
 _STEP_WITHIN_S = 300.0
 _STAGES = {

@@ -12,8 +12,8 @@ from objstore_core.base.config import Config
 from objstore_core.base.errors import ConfigurationError, InvalidArgument
 from objstore_core.base.io.files import create_durably, replace_durably
 from objstore_core.base.key_files import Kind, Phase
+from objstore_site.home.directory import Home
 from objstore_site.keys import export_format
-from objstore_site.local.home import Home
 
 _KINDS = {"master.key": Kind.MASTER, "node.key": Kind.NODE}
 _HOST_FILES = ("host.json", "members.json", "settings.json", "drives.json")

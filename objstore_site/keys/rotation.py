@@ -29,9 +29,9 @@ from objstore_core.django_helpers import statements
 from objstore_core.django_helpers.commands import ACTOR
 from objstore_core.tenants import audit
 from objstore_core.tenants.keyring import keyring
+from objstore_site.home.drives import present_drives
 from objstore_site.keys import nodes, on_drives, resealing
 from objstore_site.keys.nodes import NodeState
-from objstore_site.preparation import host
 from storage_nodes.cluster.registration import cluster_key
 from storage_nodes.models import Node
 from storage_nodes.node import capability
@@ -244,6 +244,6 @@ def _copy_to_drives() -> list[str]:
     """A new key must be on the drives before it is used, or the loss of the home would lose it."""
     if not on_drives.is_enabled(config()):
         return []
-    drives = host.present_drives(config())
+    drives = present_drives(config())
     is_safe = on_drives.update(config(), drives) >= (2 if drives[1:] else 1)
     return [] if is_safe else ["Too few of this host's drives took a copy of the keys."]

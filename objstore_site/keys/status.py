@@ -9,9 +9,9 @@ from objstore_core.base import key_files
 from objstore_core.base.config import Config
 from objstore_core.base.key_files import Kind, Phase
 from objstore_core.django_helpers.commands import table
-from objstore_site.hosts.findings import Finding
 from objstore_site.keys import authority, nodes, resealing
 from objstore_site.keys.nodes import NodeState
+from objstore_site.system.findings import Finding
 
 EXPORT = "Run `objstore keys export FILE`, and keep the file away from the cluster."
 

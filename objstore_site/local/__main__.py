@@ -15,9 +15,9 @@ from objstore_core.base.errors import ConfigurationError
 from objstore_core.base.settings.flags import read_flags, settings_parser
 from objstore_core.base.settings.sources import RawValue
 from objstore_site import locks
-from objstore_site.hosts import membership, remembered
-from objstore_site.local.complaint import Complaint
-from objstore_site.local.terminal import Terminal
+from objstore_site.home import membership, remembered
+from objstore_site.supervision.terminal import Terminal
+from objstore_site.system.complaint import Complaint
 
 
 def main() -> int:

@@ -21,10 +21,10 @@ from objstore_core.base.config import environment
 from objstore_core.base.errors import ConfigurationError
 from objstore_core.base.isolation import python_command
 from objstore_site.failover.reports import read_view
-from objstore_site.hosts import membership
-from objstore_site.local import marks
-from objstore_site.local.complaint import Complaint
-from objstore_site.local.terminal import Terminal
+from objstore_site.home import membership
+from objstore_site.supervision.terminal import Terminal
+from objstore_site.system import marks
+from objstore_site.system.complaint import Complaint
 
 _HOSTS, _DRIVES = 3, 2
 _S3_PORT, _CONSOLE_PORT = 9000, 9001

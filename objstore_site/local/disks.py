@@ -8,13 +8,14 @@ from pathlib import Path
 
 from objstore_core.base import notices
 from objstore_core.base.config import Config
-from objstore_site.local.complaint import RestartNeeded
-from objstore_site.local.drives import all_drives, remembered_drives
-from objstore_site.local.home import Home
-from objstore_site.local.terminal import Terminal
-from objstore_site.startup import copies, location, missing_home, repairs
+from objstore_site.home import location
+from objstore_site.home.directory import Home
+from objstore_site.home.drives import all_drives, remembered_drives
+from objstore_site.startup import copies, missing_home, repairs
 from objstore_site.startup.watching import Watcher
-from storage_nodes.node import probe, system_disk
+from objstore_site.supervision.terminal import Terminal
+from objstore_site.system.complaint import RestartNeeded
+from storage_nodes.volumes import probe, system_disk
 
 _POLL_S = 2.0
 _NO_DRIVE = notices.Notice(

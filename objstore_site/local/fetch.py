@@ -19,8 +19,8 @@ from pathlib import Path
 
 from objstore_core.base.config import default_environment
 from objstore_core.base.install_hints import IMAGE_MARKER
-from objstore_site.local import temporary
-from objstore_site.local.programs import CHANNEL, FETCHED, PACKAGES, are_fetched, complete
+from objstore_site.embedded.programs import CHANNEL, FETCHED, PACKAGES, are_fetched, complete
+from objstore_site.system import temporary
 
 
 async def _install(directory: Path, packages: Sequence[str]) -> None:

@@ -12,21 +12,20 @@ from pathlib import Path
 
 from objstore_core.base import activation
 from objstore_core.base.config import Config, environment
-from objstore_site.hosts import membership
-from objstore_site.local.child import Child
-from objstore_site.local.drives import prefers_threads
-from objstore_site.local.fork_server import ForkServer, Independent
-from objstore_site.local.home import Home
-from objstore_site.local.interpreter import Interpreter, Starter
-from objstore_site.local.marks import MARK
-from objstore_site.local.on_demand import OnDemand, WithSockets
+from objstore_site.home import membership
+from objstore_site.home.directory import Home
+from objstore_site.home.drives import prefers_threads
 from objstore_site.local.stages import Stage
 from objstore_site.processes import listeners
 from objstore_site.processes.connections import JOURNAL_WORKERS
 from objstore_site.running import Servers
+from objstore_site.supervision.child import Child
+from objstore_site.supervision.fork_server import ForkServer, Independent
+from objstore_site.supervision.interpreter import Interpreter, Starter
+from objstore_site.supervision.on_demand import OnDemand, WithSockets
+from objstore_site.system.installation import REPOSITORY
+from objstore_site.system.marks import MARK
 
-# The directory that holds our packages: the checkout, or site-packages.
-REPOSITORY = Path(__file__).resolve().parent.parent.parent
 # glibc keeps freed memory in an arena per thread, and what large bodies leave there makes a process
 # grow without end. Gateways and workers, which need their buffers again at once, then keep more of
 # it themselves (objstore_core/base/io/malloc.py). The image and the units say the same.

@@ -11,16 +11,16 @@ from time import monotonic
 
 from objstore_core.base import notices
 from objstore_core.base.config import Config
-from objstore_site.hosts import membership
-from objstore_site.local.child import Child
-from objstore_site.local.complaint import Complaint
-from objstore_site.local.home import Home
+from objstore_site.embedded.servers import LocalServers
+from objstore_site.home import membership
+from objstore_site.home.directory import Home
 from objstore_site.local.plan import Plan
-from objstore_site.local.servers import LocalServers
 from objstore_site.local.stages import NEEDS_RECOVERY, Stage
-from objstore_site.local.terminal import Terminal
 from objstore_site.running import forget_servers, write_servers
 from objstore_site.startup import database_files
+from objstore_site.supervision.child import Child
+from objstore_site.supervision.terminal import Terminal
+from objstore_site.system.complaint import Complaint
 
 _POLL_S, _REPORT_EVERY_S = 0.5, 30.0
 

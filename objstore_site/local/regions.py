@@ -14,9 +14,9 @@ import urllib3
 
 from objstore_core.base.config import environment
 from objstore_core.base.isolation import python_command
-from objstore_site.local import credentials
-from objstore_site.local.complaint import Complaint
-from objstore_site.local.terminal import Terminal
+from objstore_site.home import credentials
+from objstore_site.supervision.terminal import Terminal
+from objstore_site.system.complaint import Complaint
 
 BUCKET = "shared"
 _PORT_OFFSETS = {"S3": 0, "CONSOLE": 1, "METRICS": 2, "NODE": 3}

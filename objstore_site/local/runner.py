@@ -30,24 +30,24 @@ from objstore_core.base.config import config as current_config
 from objstore_core.base.errors import OutdatedDatabase
 from objstore_core.base.namespace import ISOLATED, JOINED_FILE
 from objstore_core.base.tls import server_context
-from objstore_site.hosts import membership, remembered
-from objstore_site.local import adoption, credentials, marks
-from objstore_site.local.child import Child, shorten
-from objstore_site.local.complaint import Complaint, RestartNeeded
+from objstore_site.embedded.servers import LocalServers
+from objstore_site.home import credentials, last_run, membership, remembered
+from objstore_site.home.directory import Home
+from objstore_site.home.drives import all_drives, node_count, remembered_drives, validate_drives
+from objstore_site.hosts.durability import describe_service
 from objstore_site.local.disks import Disks, refuse_unsafe_start
-from objstore_site.local.drives import all_drives, node_count, remembered_drives, validate_drives
-from objstore_site.local.durability import describe_service
-from objstore_site.local.home import Home
-from objstore_site.local.on_demand import AvailableRoles
 from objstore_site.local.plan import NODES, Plan
-from objstore_site.local.ports import refuse_taken_ports
 from objstore_site.local.preparing import Preparation
-from objstore_site.local.servers import LocalServers
-from objstore_site.local.terminal import Terminal
+from objstore_site.processes.ports import refuse_taken_ports
 from objstore_site.processes.readiness import probe_gateway
 from objstore_site.processes.usable import refuse_unusable_settings, refuse_unusable_sftp
-from objstore_site.recovery import last_run
 from objstore_site.running import forget_servers, write_servers
+from objstore_site.supervision import adoption
+from objstore_site.supervision.child import Child, shorten
+from objstore_site.supervision.on_demand import AvailableRoles
+from objstore_site.supervision.terminal import Terminal
+from objstore_site.system import marks
+from objstore_site.system.complaint import Complaint, RestartNeeded
 from storage_nodes.node import one_drive
 
 if TYPE_CHECKING:

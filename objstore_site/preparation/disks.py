@@ -5,7 +5,7 @@ from __future__ import annotations
 from collections.abc import Hashable, Sequence
 
 from objstore_core.base.config import config
-from objstore_site.hosts import membership
+from objstore_site.home import membership
 from storage_nodes.models import Drive
 
 

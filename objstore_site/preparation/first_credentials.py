@@ -13,9 +13,9 @@ from objstore_core.tenants import accounts, tokens
 from objstore_core.tenants import credentials as keys
 from objstore_core.tenants.models import AccessKey, Role, Tenant
 from objstore_features.namespace.models import Namespace
-from objstore_site.local import credentials
-from objstore_site.local.home import Home
-from objstore_site.preparation import ahead
+from objstore_site.home import credentials
+from objstore_site.home.directory import Home
+from objstore_site.system import ahead
 
 ACTOR = "make run"
 ADMIN = "admin"

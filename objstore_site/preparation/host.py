@@ -14,30 +14,24 @@ from objstore_core.base.config import Config, environment
 from objstore_core.base.db.conninfo import Connection
 from objstore_core.base.errors import InvalidRequest
 from objstore_core.jobs.models import Job
-from objstore_site.hosts import membership
+from objstore_site.home import contents, location, membership, record
+from objstore_site.home.directory import Home
+from objstore_site.home.drives import all_drives, present_drives
 from objstore_site.keys import on_drives, resealing
-from objstore_site.local.drives import all_drives
-from objstore_site.local.home import Home
 from objstore_site.recovery import comparison
-from objstore_site.server import contents, record
-from objstore_site.startup import location, watching
+from objstore_site.startup import watching
 from storage_nodes.cluster import holds, replacement
 from storage_nodes.journal.rebuild.directories import open_all
 from storage_nodes.models import Drive
-from storage_nodes.node import added_drives, mounts, probe
-from storage_nodes.node.mounts import Position
+from storage_nodes.node import added_drives
+from storage_nodes.volumes import mounts, probe
+from storage_nodes.volumes.mounts import Position
 
 _NEWER_KEYS = notices.Notice(
     "Some secrets need a master key that this home lacks. The drives may have it.",
     "Start once with the root password or passphrase that the store last had.",
     is_critical=True,
 )
-
-
-def present_drives(config: Config, given: Sequence[Path] = ()) -> list[Path]:
-    """The paths at which this store's drives respond."""
-    paths = probe.responsive(all_drives(config.home, given))
-    return location.formatted(paths, config.nodes.key_file)
 
 
 def restore_home(config: Config, given: Sequence[Path]) -> Iterator[str]:

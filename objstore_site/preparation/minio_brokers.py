@@ -11,8 +11,7 @@ from objstore_features.events import targets
 from objstore_features.events.brokers.files import read_option
 from objstore_features.events.models import EventTarget
 from objstore_features.events.senders import Destination
-from objstore_features.minio_config import brokers
-from objstore_site.server import variables
+from objstore_features.minio_config import brokers, variables
 
 
 @transaction.atomic

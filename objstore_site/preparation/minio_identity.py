@@ -12,8 +12,7 @@ from objstore_core.base.errors import StoreError
 from objstore_core.base.io.files import replace_durably
 from objstore_core.tenants.iam.external import IdentitySource
 from objstore_features.identity import sources
-from objstore_features.minio_config import identity
-from objstore_site.server import variables
+from objstore_features.minio_config import identity, variables
 
 
 def register(record: Path, tenant: str, actor: str) -> list[str]:

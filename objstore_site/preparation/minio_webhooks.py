@@ -9,8 +9,7 @@ from objstore_core.base.errors import StoreError
 from objstore_features.events import targets
 from objstore_features.events.models import EventTarget
 from objstore_features.events.senders import Destination
-from objstore_features.minio_config import webhooks
-from objstore_site.server import variables
+from objstore_features.minio_config import variables, webhooks
 
 
 def register(tenant: str, actor: str) -> None:

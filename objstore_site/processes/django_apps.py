@@ -4,7 +4,7 @@ import django
 from django.conf import settings
 
 from objstore_core.base.config import default_environment
-from objstore_site.console.admin_app import DeferrableAdminConfig
+from objstore_site.processes.admin_app import DeferrableAdminConfig
 from objstore_site.running import reach_running_store
 
 default_environment("DJANGO_SETTINGS_MODULE", "objstore_site.settings")

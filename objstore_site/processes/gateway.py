@@ -34,9 +34,9 @@ from objstore_core.base.errors import ConfigurationError
 from objstore_core.base.io import budget, descriptors, malloc
 from objstore_core.base.proxies import behind_proxies
 from objstore_core.base.tls import server_context
-from objstore_site.local import privileges
 from objstore_site.processes import listeners
 from objstore_site.processes.usable import refuse_unusable_sftp
+from objstore_site.system import privileges
 
 log = logging.getLogger("objstore.gateway")
 

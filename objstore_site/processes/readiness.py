@@ -11,6 +11,11 @@ from http.client import HTTPConnection, HTTPException, HTTPSConnection
 from objstore_core.base.config import Config
 from objstore_site.running import reachable
 
+ROLES = (
+    "gateway", "swift", "sftp", "cell", "console", "node", "worker", "dispatcher", "beat",
+    "metrics",
+)  # fmt: skip
+
 
 def announce(config: Config, role: str) -> int | None:
     """Hold a lock that says the role is running, until the returned descriptor is closed."""

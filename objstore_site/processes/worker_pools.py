@@ -14,8 +14,8 @@ from types import FrameType
 from objstore_core.base.config import Jobs
 from objstore_core.base.isolation import python_command
 from objstore_core.jobs.catalogue import FAMILIES
-from objstore_site.local import privileges
 from objstore_site.processes.connections import JOURNAL_WORKERS
+from objstore_site.system import privileges
 
 STORAGE, EXTERNAL = "storage", "external"
 POOLS = (STORAGE, EXTERNAL)

@@ -16,9 +16,9 @@ from objstore_core.base.isolation import python_command
 from objstore_features.backup import catalog, scratch
 from objstore_features.backup.destinations.opening import find_backups
 from objstore_features.backup.postgres.data_directory import standalone
+from objstore_site.embedded.postgres import EmbeddedPostgres
 from objstore_site.failover import data_directory
 from objstore_site.failover.site import Site
-from objstore_site.local.postgres import EmbeddedPostgres
 from objstore_site.recovery.lost_database import Survey
 from objstore_site.recovery.restore import Restored, consequence
 from storage_nodes.node import trash

@@ -6,7 +6,7 @@ from collections.abc import Iterator
 
 from objstore_core.base.config import Config
 from objstore_features.backup import status
-from objstore_site.hosts.findings import Finding
+from objstore_site.system.findings import Finding
 
 _RETRY = "Remove the cause, then run `objstore backup create`."
 

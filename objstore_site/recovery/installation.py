@@ -10,7 +10,8 @@ from collections.abc import Callable
 from pathlib import Path
 
 from objstore_core.base.errors import BackupUnavailable
-from objstore_site.local import privileges, programs
+from objstore_site.embedded import programs
+from objstore_site.system import privileges
 
 
 class LocalInstallation:

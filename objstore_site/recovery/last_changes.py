@@ -24,10 +24,10 @@ from objstore_core.base.db import conninfo
 from objstore_core.base.db.conninfo import Connection
 from objstore_core.base.errors import BackupError
 from objstore_core.base.io.files import replace_durably
-from objstore_site.local import database_path
-from objstore_site.local.complaint import Complaint
-from objstore_site.local.postgres import EmbeddedPostgres
-from objstore_site.local.waiting import NotInTime
+from objstore_site.embedded.postgres import EmbeddedPostgres
+from objstore_site.home import database_path
+from objstore_site.system.complaint import Complaint
+from objstore_site.system.waiting import NotInTime
 from storage_nodes.formats.shard_name import JournalName
 from storage_nodes.journal import files, queries
 from storage_nodes.journal.format import Encoder, JournalHeader, Place

@@ -21,15 +21,15 @@ from objstore_core.base.config import environment
 from objstore_core.base.errors import InvalidRequest
 from objstore_core.base.isolation import python_command
 from objstore_site import locks
+from objstore_site.embedded.postgres import EmbeddedPostgres, create_database
 from objstore_site.failover import data_directory, members
 from objstore_site.failover.client import Agents, offers_drives, primary_of
 from objstore_site.failover.reports import Report
 from objstore_site.failover.roster import Host, Profile, Role, Roster
 from objstore_site.failover.site import Site
-from objstore_site.hosts.network import bracketed
-from objstore_site.local import marks
-from objstore_site.local.postgres import EmbeddedPostgres, create_database
-from objstore_site.local.waiting import NotInTime, wait_until
+from objstore_site.system import marks
+from objstore_site.system.network import bracketed
+from objstore_site.system.waiting import NotInTime, wait_until
 
 STANDBY, JOURNAL, BACKUP = "standby", "journal", "backup"
 _PAUSED_WITHIN_S = 240.0

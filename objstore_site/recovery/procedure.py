@@ -19,9 +19,9 @@ from objstore_core.base.db.conninfo import Connection
 from objstore_core.base.errors import ConfigurationError
 from objstore_core.base.isolation import python_command
 from objstore_features.backup import reconcile
-from objstore_site.preparation import functions
 from objstore_site.recovery import closing, comparison, divergence, merging, protection
 from objstore_site.recovery.staging import Conflict, staged
+from objstore_site.schema import functions
 from storage_nodes.cluster.marking import is_unknown
 from storage_nodes.journal.format import Place
 from storage_nodes.journal.rebuild import history, new_history

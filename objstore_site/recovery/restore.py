@@ -17,11 +17,12 @@ from objstore_features.backup import catalog, reconcile
 from objstore_features.backup.catalog import time_text
 from objstore_features.backup.destinations.opening import find_backups, served_drives
 from objstore_features.backup.postgres import recovery
-from objstore_site.local import database_path, privileges
-from objstore_site.local.home import Home
-from objstore_site.local.postgres_lock import DataDirectoryLock, in_use_message
+from objstore_site.embedded.postgres_lock import DataDirectoryLock, in_use_message
+from objstore_site.home import database_path
+from objstore_site.home.directory import Home
 from objstore_site.recovery import last_changes, procedure
 from objstore_site.startup import copies
+from objstore_site.system import privileges
 from storage_nodes.journal.rebuild.directories import Directory, open_all
 from storage_nodes.node import keyfile
 

@@ -14,10 +14,10 @@ from objstore_core.base.version import CONFLICT
 from objstore_site.failover.client import primary_of
 from objstore_site.failover.merge_trigger import Attempt
 from objstore_site.failover.site import Site
-from objstore_site.local.waiting import NotInTime, wait_until
 from objstore_site.recovery import lost_database
 from objstore_site.recovery.cluster import FromOwnCopy, flush_journal
 from objstore_site.recovery.lost_database import Survey
+from objstore_site.system.waiting import NotInTime, wait_until
 from storage_nodes.cluster import holds, upgrades
 from storage_nodes.models import DriveCoverage
 

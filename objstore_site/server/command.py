@@ -24,29 +24,18 @@ from objstore_core.base.errors import ConfigurationError
 from objstore_core.base.settings.flags import read_flags
 from objstore_core.base.settings.sources import CONFIG_VARIABLE, RawValue
 from objstore_core.base.settings.values import path_text
-from objstore_features.minio_config import brokers
-from objstore_site.hosts import membership
+from objstore_features.minio_config import brokers, variables
+from objstore_site.command_line import shared_environment
+from objstore_site.home import contents, location, membership, record
+from objstore_site.home.directory import Home
 from objstore_site.local import __main__ as local
-from objstore_site.local.complaint import Complaint
-from objstore_site.local.home import Home
-from objstore_site.local.terminal import Terminal
 from objstore_site.processes import listeners
-from objstore_site.server import (
-    config_file,
-    contents,
-    directories,
-    flags,
-    free_ports,
-    layout,
-    record,
-    sftp,
-    shared_environment,
-    variables,
-    volume,
-)
+from objstore_site.server import config_file, directories, flags, free_ports, layout, sftp, volume
 from objstore_site.server.flags import build_parser
-from objstore_site.startup import copies, location, missing_home
-from storage_nodes.node import probe
+from objstore_site.startup import copies, missing_home
+from objstore_site.supervision.terminal import Terminal
+from objstore_site.system.complaint import Complaint
+from storage_nodes.volumes import probe
 
 __all__ = ["build_parser", "configure", "main"]
 

@@ -7,7 +7,7 @@ from pathlib import Path
 from typing import Any
 
 from objstore_core.base.settings.file import MAX_SIZE_BYTES
-from objstore_site.local.complaint import Complaint
+from objstore_site.system.complaint import Complaint
 
 _CREDENTIALS = {"rootUser": "MINIO_ROOT_USER", "rootPassword": "MINIO_ROOT_PASSWORD"}
 

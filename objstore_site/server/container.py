@@ -18,10 +18,10 @@ from objstore_core.base.errors import ConfigurationError
 from objstore_core.base.settings.flags import read_flags
 from objstore_core.base.settings.values import path_text
 from objstore_site import cli
-from objstore_site.local import temporary
-from objstore_site.local.complaint import Complaint
 from objstore_site.server import container_user
 from objstore_site.server.container_user import IMAGE_HOME
+from objstore_site.system import temporary
+from objstore_site.system.complaint import Complaint
 
 # Files that are often mounted for root alone, and that the store's processes read later.
 _MOUNTED = (

@@ -9,10 +9,9 @@ from collections.abc import Sequence
 from contextlib import suppress
 from pathlib import Path
 
-from objstore_site.local import ownership
-from objstore_site.local.complaint import Complaint
-from objstore_site.local.privileges import Account
-from objstore_site.server import contents
+from objstore_site.home import contents, ownership
+from objstore_site.system.complaint import Complaint
+from objstore_site.system.privileges import Account
 
 IMAGE_HOME = Path("/var/lib/objstore")
 

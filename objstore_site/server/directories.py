@@ -8,11 +8,10 @@ import re
 from collections.abc import Mapping, Sequence
 from pathlib import Path
 
-from objstore_site.local.complaint import Complaint
-from objstore_site.server import contents
-from objstore_site.startup import location
-from storage_nodes.node import probe
-from storage_nodes.node.mounts import is_on_empty_disk
+from objstore_site.home import contents, location
+from objstore_site.system.complaint import Complaint
+from storage_nodes.volumes import probe
+from storage_nodes.volumes.mounts import is_on_empty_disk
 
 MAX_DIRECTORIES = 256
 _RANGE = re.compile(r"\{([0-9]{1,9})\.\.\.([0-9]{1,9})\}")

@@ -7,8 +7,8 @@ from contextlib import ExitStack
 
 from objstore_core.base.config import Config
 from objstore_core.base.settings.sources import RawValue
-from objstore_site.local import ports
-from objstore_site.local.complaint import Complaint
+from objstore_site.processes import ports
+from objstore_site.system.complaint import Complaint
 
 # Below Kubernetes' node ports, and below the ports that the kernel gives to clients.
 _SPARE = range(19100, 20000)

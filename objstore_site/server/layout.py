@@ -6,7 +6,7 @@ import os
 from pathlib import Path
 
 from objstore_core.base.config import Config
-from objstore_site.local.drives import all_drives
+from objstore_site.home.drives import all_drives
 from storage_nodes.node import one_drive
 
 _LAYOUT_SETTINGS = ("OBJSTORE_CLUSTER_NODES", "OBJSTORE_CLUSTER_DRIVES")

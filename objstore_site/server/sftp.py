@@ -7,7 +7,7 @@ from pathlib import Path
 
 from objstore_core.base.settings.sources import RawValue
 from objstore_core.base.settings.values import path_text
-from objstore_site.local.complaint import Complaint
+from objstore_site.system.complaint import Complaint
 
 _SETTINGS = {
     "ssh-private-key": "OBJSTORE_SFTP_HOST_KEY_FILE",

@@ -5,11 +5,10 @@ from __future__ import annotations
 import os
 from collections.abc import Sequence
 
-from objstore_site.local import ballast
-from objstore_site.local.complaint import Complaint
-from objstore_site.local.home import Home
-from objstore_site.server import record
+from objstore_site.home import ballast, record
+from objstore_site.home.directory import Home
 from objstore_site.startup import repairs
+from objstore_site.system.complaint import Complaint
 
 
 def prepare(home: Home, first_buckets: Sequence[str], *, is_filtered: bool) -> None:

@@ -16,11 +16,11 @@ from objstore_core.base.io.files import replace_durably
 from objstore_core.base.namespace import JOINED_FILE
 from objstore_core.base.notices import COPY_FILE
 from objstore_site import locks
-from objstore_site.local import database_path
-from objstore_site.local.drives import all_drives, remember_drives, remembered_drives
-from objstore_site.startup import location
-from storage_nodes.node import added_drives, probe
+from objstore_site.home import database_path, location
+from objstore_site.home.drives import all_drives, remember_drives, remembered_drives
+from storage_nodes.node import added_drives
 from storage_nodes.node.identity import IDENTITY
+from storage_nodes.volumes import probe
 
 _DATA_DIRECTORY = re.compile(r'"-D" "(.+?)/postgresql(/data)?"')
 

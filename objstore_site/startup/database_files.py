@@ -10,8 +10,8 @@ from pathlib import Path
 
 from objstore_core.base import clock
 from objstore_core.base.io.files import replace_durably
-from objstore_site.local import database_path
-from objstore_site.local.home import Home
+from objstore_site.home import database_path
+from objstore_site.home.directory import Home
 
 # In the home, until a recovery has dealt with the copy.
 COPIED_FILE = "postgresql.copied"

@@ -9,10 +9,10 @@ from contextlib import suppress
 from pathlib import Path
 
 from objstore_core.base.config import Config
-from objstore_site.local.complaint import Complaint
-from objstore_site.local.home import Home
-from objstore_site.startup import location
-from storage_nodes.node import mounts, probe
+from objstore_site.home import location
+from objstore_site.home.directory import Home
+from objstore_site.system.complaint import Complaint
+from storage_nodes.volumes import mounts, probe
 
 KEYS_FILE = "objstore.keys"
 FSTAB = Path("/etc/fstab")

@@ -8,10 +8,11 @@ from collections.abc import Sequence
 from contextlib import suppress
 from pathlib import Path
 
-from objstore_site.local import ownership, privileges
-from objstore_site.local.home import Home
-from objstore_site.local.postgres_lock import DataDirectoryLock
+from objstore_site.embedded.postgres_lock import DataDirectoryLock
+from objstore_site.home import ownership
+from objstore_site.home.directory import Home
 from objstore_site.startup.missing_home import KEYS_FILE
+from objstore_site.system import privileges
 from storage_nodes.formats.shard_name import BACKUPS, JOURNAL, SHARDS
 
 # PostgreSQL needs these although they may be empty. Parents come first.

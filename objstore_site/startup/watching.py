@@ -9,9 +9,9 @@ from pathlib import Path
 from time import monotonic
 
 from objstore_core.base.config import Config
-from objstore_site.startup import location
-from storage_nodes.node import mounts
+from objstore_site.home import location
 from storage_nodes.node.disk import OwnedFd
+from storage_nodes.volumes import mounts
 
 # In `run`, while a drive is missing, and while an empty disk in its place cannot be formatted.
 MISSING_FILE, RETRY_FILE = "drives-missing", "drives-retry"

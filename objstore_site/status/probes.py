@@ -17,7 +17,6 @@ from objstore_features.backup import status as backup_status
 from objstore_site import locks
 from objstore_site.processes import listeners, readiness, safety
 from objstore_site.recovery import findings as backup_findings
-from objstore_site.serve import ROLES
 from objstore_site.status.report import Problem, Report, State
 from objstore_site.status.storage import add_storage
 from storage_nodes.cluster import database_disks
@@ -34,7 +33,7 @@ _DOCTOR = "Run `objstore doctor`."
 
 def examine(config: Config) -> Report:
     """The state of the store, also if it is stopped or its database is down."""
-    roles = [role for role in ROLES if readiness.is_running(config, role)]
+    roles = [role for role in readiness.ROLES if readiness.is_running(config, role)]
     has_runner = bool(locks.is_locked(locks.runner_lock(config.home)))
     report = Report(home=str(config.home), processes=roles)
     database_problem = _add_cluster(report, config)
@@ -58,7 +57,7 @@ def examine(config: Config) -> Report:
 
 
 def _process_problems(config: Config, roles: list[str], has_runner: bool) -> Iterator[Problem]:
-    absent = [role for role in ROLES if role not in (*roles, *_OPTIONAL_ROLES)]
+    absent = [role for role in readiness.ROLES if role not in (*roles, *_OPTIONAL_ROLES)]
     if has_runner and absent:
         yield Problem(
             State.UNAVAILABLE if "gateway" in absent else State.DEGRADED,

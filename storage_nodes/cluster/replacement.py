@@ -17,8 +17,8 @@ from objstore_core.django_helpers import statements
 from objstore_core.tenants import audit
 from storage_nodes.cluster import registration
 from storage_nodes.models import Drive
-from storage_nodes.node import probe
 from storage_nodes.node.identity import DriveRefused, format_drive
+from storage_nodes.volumes import probe
 
 REPLACED = "It was replaced, and is removed once its data is rebuilt."
 

@@ -18,7 +18,7 @@ from objstore_core.base.clock import monotonic
 from objstore_core.base.config import config
 from objstore_core.base.errors import DriveGone, InvalidArgument, StoreError
 from objstore_core.base.memory_plan import transfer_bytes
-from storage_nodes.node import added_drives, probe
+from storage_nodes.node import added_drives
 from storage_nodes.node.buffers import BodyBuffers
 from storage_nodes.node.disk import CWD, Disk, OwnedFd
 from storage_nodes.node.drive import Drive, DriveLimits
@@ -26,6 +26,7 @@ from storage_nodes.node.fence import Fence
 from storage_nodes.node.identity import DriveRefused, Identity, Place, lock, place_of, read_identity
 from storage_nodes.node.page import FENCED, Page
 from storage_nodes.stores.base import Space
+from storage_nodes.volumes import probe
 
 log = logging.getLogger(__name__)
 # Blocking calls of remote clients one drive works on at once; a hung drive holds up no other.

@@ -19,7 +19,7 @@ from pathlib import Path
 
 import pytest
 
-from objstore_site.local import programs
+from objstore_site.embedded import programs
 from tests.support.repository import REPOSITORY
 
 PROGRAMS = REPOSITORY / "tests" / "clients" / "programs"

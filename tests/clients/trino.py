@@ -7,7 +7,7 @@ from contextlib import contextmanager, suppress
 import pytest
 import requests
 
-from objstore_site.local import programs
+from objstore_site.embedded import programs
 from tests.clients.installed import TRINO, TRINO_PACKAGES
 from tests.support.local_store import free_ports, wait_for
 

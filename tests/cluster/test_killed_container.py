@@ -5,7 +5,7 @@ import subprocess
 
 import pytest
 
-from objstore_site.local.home import Home
+from objstore_site.home.directory import Home
 from tests.support.accounts import client_for
 from tests.support.local_store import running_store, wait_for
 

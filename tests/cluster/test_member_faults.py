@@ -12,7 +12,7 @@ from objects.services.reports.availability import members_to_dict
 from objstore_core.base.config import Config
 from objstore_site.failover import overview, rotation
 from objstore_site.failover.rotation import Stage, Step
-from objstore_site.hosts import membership
+from objstore_site.home import membership
 from objstore_site.keys import cluster_password
 from tests.support.hosts import cluster_of_hosts
 from tests.support.local_store import wait_for

@@ -3,10 +3,10 @@
 import psycopg
 import pytest
 
-from objstore_site.hosts import membership
-from objstore_site.local import programs
-from objstore_site.local.home import Home
-from objstore_site.local.postgres import EmbeddedPostgres
+from objstore_site.embedded import programs
+from objstore_site.embedded.postgres import EmbeddedPostgres
+from objstore_site.home import membership
+from objstore_site.home.directory import Home
 from tests.cluster.test_rolling_upgrade import Load
 from tests.support.hosts import cluster_of_hosts
 from tests.support.local_store import wait_for

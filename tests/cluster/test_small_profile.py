@@ -5,8 +5,8 @@ import pytest
 from benchmarks.footprint import peak_under_load_mib
 from benchmarks.own_store import own_store
 from objstore_core.base.config import Config
-from objstore_site.local.home import Home
-from objstore_site.local.servers import LocalServers
+from objstore_site.embedded.servers import LocalServers
+from objstore_site.home.directory import Home
 from objstore_site.processes.usable import refuse_unusable_settings
 from tests.support.repository import REPOSITORY
 

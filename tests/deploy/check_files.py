@@ -11,7 +11,7 @@ from pathlib import Path
 import yaml
 
 from objstore_core.base.config import Config
-from objstore_site.local import programs
+from objstore_site.embedded import programs
 from tests.support.repository import REPOSITORY
 
 DEPLOY = REPOSITORY / "deploy"

@@ -13,7 +13,7 @@ from pathlib import Path
 
 import pytest
 
-from objstore_site.local import programs
+from objstore_site.embedded import programs
 from tests.manual.examples import examples
 from tests.support.local_store import SMALL, wait_for
 from tests.support.repository import REPOSITORY

@@ -14,7 +14,7 @@ import traceback
 from collections import Counter
 from pathlib import Path
 
-from objstore_site.local import programs
+from objstore_site.embedded import programs
 from tests.hosts import topology
 from tests.hosts.clients import BUCKET, Endpoint, Histories, Probe
 from tests.hosts.phases import PHASES, Campaign, say

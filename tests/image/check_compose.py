@@ -9,7 +9,7 @@ from pathlib import Path
 
 import pytest
 
-from objstore_site.local import programs
+from objstore_site.embedded import programs
 from tests.image.build import HOST, IMAGE, PODMAN, common_options, podman
 from tests.image.container import inspect, output_of, wait_until_whole
 from tests.image.uploads import Uploads, wait_for_page

@@ -106,7 +106,7 @@ def test_the_slim_image_serves_backs_up_restores_and_names_what_it_lacks(volume)
             assert refused.returncode != 0
             assert "Use the full image" in refused.stderr
             assert "Traceback" not in refused.stderr
-        etcd = "from objstore_site.local import programs; programs.etcd()"
+        etcd = "from objstore_site.embedded import programs; programs.etcd()"
         assert "full image" in container.execute("python", "-c", etcd).stderr
         assert container.stop() == 0
 

@@ -7,7 +7,7 @@ from pathlib import Path
 import pytest
 import yaml
 
-from objstore_site.local import programs
+from objstore_site.embedded import programs
 from tests.image.build import IMAGE, POSTGRES, REDIS, common_options, podman
 from tests.image.container import Container, output_of, wait_until_whole
 from tests.image.kube import NETWORK, Kube

@@ -9,7 +9,8 @@ import pytest
 import yaml
 
 from objstore_core.base.config import settings
-from objstore_site.local import plan, programs
+from objstore_site.embedded import programs
+from objstore_site.local import plan
 from objstore_site.serve import ROLES
 from tests.support.repository import REPOSITORY
 

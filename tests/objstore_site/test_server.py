@@ -6,9 +6,9 @@ import pytest
 
 from objstore_core.base.config import environment, override
 from objstore_core.base.outbound import policy
-from objstore_features.minio_config import webhooks
-from objstore_site.local.complaint import Complaint
-from objstore_site.server import command, directories, variables
+from objstore_features.minio_config import variables, webhooks
+from objstore_site.server import command, directories
+from objstore_site.system.complaint import Complaint
 from tests.support.certificates import write_certificate
 
 

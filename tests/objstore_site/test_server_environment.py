@@ -12,13 +12,15 @@ import psycopg
 import pytest
 
 from objstore_core.base.config import Config, config, override
-from objstore_site.local import ballast, ports
-from objstore_site.local.complaint import Complaint
-from objstore_site.local.drives import node_count
-from objstore_site.local.home import Home
-from objstore_site.local.terminal import Terminal
+from objstore_site.command_line import shared_environment
+from objstore_site.home import ballast, record
+from objstore_site.home.directory import Home
+from objstore_site.home.drives import node_count
 from objstore_site.management.commands import rebuild
-from objstore_site.server import command, container, flags, free_ports, record, shared_environment
+from objstore_site.processes import ports
+from objstore_site.server import command, container, flags, free_ports
+from objstore_site.supervision.terminal import Terminal
+from objstore_site.system.complaint import Complaint
 from storage_nodes.cluster.registration import register_node
 from tests.support.local_store import free_ports as unused_ports
 

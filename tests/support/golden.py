@@ -8,7 +8,7 @@ import psycopg
 import pytest
 from botocore.exceptions import ClientError
 
-from objstore_site.local.postgres import EmbeddedPostgres, create_database
+from objstore_site.embedded.postgres import EmbeddedPostgres, create_database
 from tests.support.directories import store_directory
 from tests.support.local_store import LocalStore
 from tests.support.repository import REPOSITORY

@@ -8,7 +8,7 @@ from contextlib import contextmanager, suppress
 
 from benchmarks import processes
 from objstore_site.failover.reports import read_view
-from objstore_site.hosts import membership
+from objstore_site.home import membership
 from tests.support.accounts import client_for
 from tests.support.directories import store_directory
 from tests.support.local_store import SMALL, LocalStore, wait_for

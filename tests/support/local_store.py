@@ -31,7 +31,7 @@ from benchmarks import processes
 from benchmarks.client import Access
 from benchmarks.home import database_url
 from benchmarks.streams import client_context
-from objstore_site.local.home import Home
+from objstore_site.home.directory import Home
 from tests.support import compressible, session
 from tests.support.directories import store_directory
 from tests.support.repository import REPOSITORY

@@ -7,7 +7,7 @@ from functools import cache
 import pytest
 
 from benchmarks.peers import INSTALLED
-from objstore_site.local import programs
+from objstore_site.embedded import programs
 
 TIMEOUT_S = 120
 

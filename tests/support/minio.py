@@ -6,7 +6,7 @@ import pytest
 from botocore.exceptions import BotoCoreError, ClientError
 
 from benchmarks.peers import INSTALLED, Server
-from objstore_site.local import programs
+from objstore_site.embedded import programs
 from tests.support.accounts import client_for
 from tests.support.local_store import wait_for
 

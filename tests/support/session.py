@@ -30,8 +30,8 @@ from django.db import connections
 from psycopg.conninfo import conninfo_to_dict
 
 from objstore_core.base import config as configuration
-from objstore_site.local.postgres import EmbeddedPostgres, create_database
-from objstore_site.local.redis import EmbeddedRedis
+from objstore_site.embedded.postgres import EmbeddedPostgres, create_database
+from objstore_site.embedded.redis import EmbeddedRedis
 from tests.support.repository import REPOSITORY
 
 RUN_VARIABLE = "TEST_RUN_DIRECTORY"

@@ -4,12 +4,12 @@ import os
 from uuid import uuid4
 
 from objstore_core.base.config import Config
-from objstore_site.local.drives import remember_drives
+from objstore_site.home import location
+from objstore_site.home.drives import remember_drives
 from objstore_site.server import directories
-from objstore_site.startup import location
 from storage_nodes.node import keyfile
 from storage_nodes.node.identity import format_drive
-from storage_nodes.node.mounts import Position
+from storage_nodes.volumes.mounts import Position
 
 PASSWORD = "a-long-password"
 

@@ -9,10 +9,10 @@ from pathlib import Path
 
 from objstore_core.base.io.files import replace_durably
 from objstore_core.base.lease_service import LeaseService
+from objstore_site.embedded import programs
 from objstore_site.failover import members
 from objstore_site.failover.program import Program
-from objstore_site.hosts.network import bracketed, listening_ip
-from objstore_site.local import programs
+from objstore_site.system.network import bracketed, listening_ip
 from storage_nodes.node import tls
 
 # Sites may be on different continents. etcd wants an election to wait for ten round trips.

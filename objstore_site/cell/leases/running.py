@@ -19,7 +19,7 @@ from objstore_features.namespace.membership import Membership
 from objstore_site.cell.leases import client, rounds
 from objstore_site.cell.leases.member import Member
 from objstore_site.cell.operations import in_thread
-from objstore_site.local.child import shorten
+from objstore_site.supervision.child import shorten
 
 log = logging.getLogger(__name__)
 

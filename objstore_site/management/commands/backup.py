@@ -39,13 +39,13 @@ from objstore_features.backup.destinations.opening import (
 from objstore_features.backup.models import BackupState
 from objstore_features.backup.postgres import primary as primaries
 from objstore_site.failover.site import Site
-from objstore_site.local.complaint import Complaint
 from objstore_site.management.commands.rebuild import home_drives
 from objstore_site.preparation import new_copy
 from objstore_site.recovery import last_changes, report, restore
 from objstore_site.recovery import lost_database as recovery
 from objstore_site.recovery.cluster import DAMAGE_FOUND, FromBackup, flush_journal
 from objstore_site.running import servers_file
+from objstore_site.system.complaint import Complaint
 from storage_nodes.cluster.status_text import size_text
 
 

@@ -17,16 +17,18 @@ from objstore_core.jobs.progress_bar import wait_with_progress
 from objstore_core.tenants import audit
 from objstore_site.failover import selection
 from objstore_site.failover.site import Site
-from objstore_site.hosts import commands, joining, membership, proxy_config, service
-from objstore_site.local.complaint import Complaint
+from objstore_site.home import membership
+from objstore_site.hosts import commands, joining, proxy_config, service
 from objstore_site.status import durability
+from objstore_site.system.complaint import Complaint
 from storage_nodes.cluster import compression, registration, space
 from storage_nodes.cluster import status_text as cluster_text
 from storage_nodes.maintenance.verify import command as verify_command
 from storage_nodes.maintenance.verify import text as verify_text
 from storage_nodes.models import Node
-from storage_nodes.node import added_drives, system_disk
+from storage_nodes.node import added_drives
 from storage_nodes.policy import DEFAULT_GROUP
+from storage_nodes.volumes import system_disk
 
 
 class Command(NounCommand):

@@ -12,7 +12,7 @@ from objstore_core.base.key_files import Kind, Phase
 from objstore_core.django_helpers.commands import Answer, NounCommand, Options, number
 from objstore_site.keys import authority, exporting, passphrase, status
 from objstore_site.keys.rotation import GRACE_S, Rotation
-from objstore_site.local.complaint import Complaint
+from objstore_site.system.complaint import Complaint
 
 # Data channels renew their capabilities every 10 s.
 _MIN_GRACE_S = 12

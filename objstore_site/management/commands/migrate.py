@@ -22,7 +22,7 @@ from psycopg.errors import DeadlockDetected, LockNotAvailable
 from objects.maintenance import indexes
 from objstore_core.django_helpers.commands import StoreCommand
 from objstore_site.command_line.guard import refuse_with_data
-from objstore_site.preparation import foreign_tables, functions, recorded_sql
+from objstore_site.schema import foreign_tables, functions, recorded_sql
 
 _LOCK_TIMEOUT = "SET LOCAL lock_timeout = '2s'"
 _ATTEMPTS = 30

@@ -23,7 +23,7 @@ from objstore_features.namespace.mirror import lag
 from objstore_features.namespace.models import CellStatus, Mirror
 from objstore_features.namespace.transport import calls
 from objstore_site.cell import first_credentials
-from objstore_site.local.home import Home
+from objstore_site.home.directory import Home
 
 _PORT_WITHIN_S = 60.0
 # The sites may have to fetch etcd first.

@@ -27,29 +27,30 @@ from objstore_core.tenants.keyring import keyring
 from objstore_features.namespace.directory import tables
 from objstore_features.namespace.models import Namespace
 from objstore_site.cell.first_credentials import SHARED
-from objstore_site.hosts import membership, shared_settings
-from objstore_site.hosts.network import bracketed
+from objstore_site.home import credentials, membership
+from objstore_site.home.directory import Home
+from objstore_site.home.drives import present_drives, validate_drives
+from objstore_site.hosts import shared_settings
+from objstore_site.hosts.durability import describe_durability
 from objstore_site.keys.export_format import DerivedKey
-from objstore_site.local import credentials
-from objstore_site.local.drives import validate_drives
-from objstore_site.local.durability import describe_durability
-from objstore_site.local.home import Home
-from objstore_site.local.nodes import register_nodes
 from objstore_site.local.stages import NEEDS_RECOVERY, Stage
 from objstore_site.preparation import (
-    ahead,
     disks,
     first_credentials,
     host,
     minio_brokers,
     minio_webhooks,
     new_copy,
-    schema,
 )
 from objstore_site.preparation.first_credentials import ACTOR, ADMIN
+from objstore_site.preparation.nodes import register_nodes
+from objstore_site.schema import migrating
+from objstore_site.system import ahead
+from objstore_site.system.network import bracketed
 from storage_nodes.cluster import compression, default_policy, holds
-from storage_nodes.node import one_drive, probe
+from storage_nodes.node import one_drive
 from storage_nodes.policy import policy
+from storage_nodes.volumes import probe
 
 __all__ = ["ACTOR", "ADMIN", "Command"]
 
@@ -94,8 +95,8 @@ class Command(StoreCommand):
         if stage is not None:
             _warn(home, host.restore_home(current, paths))
         if stage is Stage.RECOVER:
-            automatic = import_module("objstore_site.recovery.automatic")
-            drives = host.present_drives(current, paths)
+            automatic = import_module("objstore_site.preparation.recovery")
+            drives = present_drives(current, paths)
             recovery = automatic.Recovery(current, drives, lambda line: _warn(home, [line]))
             recovery.run(options["damage"])
         elif stage is Stage.REFRESH:
@@ -106,17 +107,17 @@ class Command(StoreCommand):
                 ahead.start(make_password, current.cluster.admin_password)
                 if not paths:  # the keys go onto drives in the home by default
                     ahead.start(DerivedKey.of, current.cluster.secret_key)
-            schema.migrate()
+            migrating.migrate()
             if stage is Stage.COMPARE:
                 connection.ensure_connection()
-                drives = host.present_drives(current, paths)
+                drives = present_drives(current, paths)
                 if host.needs_recovery(current, connection.connection, drives):
                     sys.exit(NEEDS_RECOVERY)
             self._prepare(current, paths, options)
 
     def _prepare(self, current: Config, paths: list[Path], options: dict[str, Any]) -> None:
         home = Home(current.home)
-        schema.prepare_today()
+        migrating.prepare_today()
         new_copy.isolate(current, actor=ACTOR)
         keyring().prepare()
         credentials.make_secret_key(current)

@@ -22,17 +22,18 @@ from objstore_core.base.isolation import python_command
 from objstore_core.base.wording import counted
 from objstore_core.django_helpers.commands import StoreCommand
 from objstore_features.events.recovery import restore_queue
+from objstore_site.embedded.servers import LocalServers
 from objstore_site.failover.site import Site
-from objstore_site.local.complaint import Complaint
-from objstore_site.local.drives import all_drives
-from objstore_site.local.home import Home
-from objstore_site.local.servers import LocalServers
+from objstore_site.home import location
+from objstore_site.home.directory import Home
+from objstore_site.home.drives import all_drives
 from objstore_site.recovery import lost_database as recovery
-from objstore_site.startup import copies, location
+from objstore_site.startup import copies
+from objstore_site.system.complaint import Complaint
 from storage_nodes.journal.rebuild.rebuilding import rebuild
 from storage_nodes.journal.rebuild.report import Report
 from storage_nodes.journal.rebuild.server import serve
-from storage_nodes.node import probe
+from storage_nodes.volumes import probe
 
 
 class Command(StoreCommand):

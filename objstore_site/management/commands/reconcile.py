@@ -21,11 +21,11 @@ from objstore_site import locks
 from objstore_site.failover.client import primary_of
 from objstore_site.failover.merge_trigger import merge_lock
 from objstore_site.failover.site import Site
-from objstore_site.local.complaint import Complaint
-from objstore_site.local.home import Home
+from objstore_site.home.directory import Home
 from objstore_site.management.commands.rebuild import home_drives, run_beside_own_database
 from objstore_site.recovery import lost_database, procedure, report, restore, unattended
 from objstore_site.recovery.cluster import DAMAGE_FOUND, FromOwnCopy, flush_journal
+from objstore_site.system.complaint import Complaint
 from storage_nodes.cluster import holds
 
 _NOTHING_NEWER = "The database has everything that the drives have. Nothing was changed."

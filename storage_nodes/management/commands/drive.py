@@ -13,8 +13,8 @@ from storage_nodes.cluster import status as cluster
 from storage_nodes.cluster.status_text import drive_row
 from storage_nodes.maintenance import checks
 from storage_nodes.models import MOST_WEIGHT, Drive, Node
-from storage_nodes.node import system_disk
 from storage_nodes.policy import DEFAULT_GROUP
+from storage_nodes.volumes import system_disk
 
 _DRIVE_HELP = "The drive's number, UUID, or path on this host."
 

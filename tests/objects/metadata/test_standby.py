@@ -8,8 +8,8 @@ from pathlib import Path
 
 import psycopg
 
-from objstore_site.local.postgres import EmbeddedPostgres
-from objstore_site.local.waiting import wait_until
+from objstore_site.embedded.postgres import EmbeddedPostgres
+from objstore_site.system.waiting import wait_until
 from tests.support.repository import REPOSITORY
 
 STANDBY = REPOSITORY / "objects" / "sql" / "standby.sql"

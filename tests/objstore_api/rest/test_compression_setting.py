@@ -1,7 +1,7 @@
 """The setting for compression at rest."""
 
 from objstore_core.base.config import override
-from objstore_site.server import variables
+from objstore_features.minio_config import variables
 from storage_nodes.cluster import compression
 from tests.support.in_process.logins import logged_in
 

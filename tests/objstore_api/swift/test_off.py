@@ -6,7 +6,7 @@ import sys
 import pytest
 
 from objstore_core.base.config import Config
-from objstore_site.local.home import Home
+from objstore_site.home.directory import Home
 from objstore_site.local.plan import Plan
 from objstore_site.running import Servers
 from tests.support.repository import REPOSITORY

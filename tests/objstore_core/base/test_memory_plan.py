@@ -8,7 +8,7 @@ from objstore_core.base.config import SECTIONS, Config
 from objstore_core.base.errors import ConfigurationError
 from objstore_core.base.memory_plan import Layout, shares
 from objstore_core.base.settings.scaling import scaled_defaults
-from objstore_site.local.drives import prefers_threads
+from objstore_site.home.drives import prefers_threads
 from objstore_site.processes.usable import refuse_unusable_settings
 
 MIB = 1 << 20

@@ -31,7 +31,7 @@ from objstore_features.backup import (
 from objstore_features.backup.destinations.opening import find_backups, open_destination
 from objstore_features.backup.models import Backup, BackupState
 from objstore_features.backup.postgres import recovery
-from objstore_site.local.postgres import EmbeddedPostgres
+from objstore_site.embedded.postgres import EmbeddedPostgres
 from objstore_site.recovery import findings
 from storage_nodes.node import keyfile
 from tests.support import session

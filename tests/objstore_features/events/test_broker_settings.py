@@ -13,9 +13,9 @@ from objstore_core.django_helpers.sealed_columns import sealed_column
 from objstore_core.tenants.keyring import keyring
 from objstore_features.events import targets
 from objstore_features.events.models import EventTarget
-from objstore_site.local.complaint import Complaint
+from objstore_features.minio_config import variables
 from objstore_site.preparation import minio_brokers
-from objstore_site.server import variables
+from objstore_site.system.complaint import Complaint
 from tests.support.commands import run, run_json
 from tests.support.event_brokers.base import make_certificates
 from tests.support.in_process.logins import logged_in

@@ -4,9 +4,8 @@ import pytest
 
 from objstore_core.base.errors import ValidationError
 from objstore_features.identity import dn, filters
-from objstore_features.minio_config import identity
-from objstore_site.local.complaint import Complaint
-from objstore_site.server import variables
+from objstore_features.minio_config import identity, variables
+from objstore_site.system.complaint import Complaint
 
 
 @pytest.mark.parametrize(

@@ -20,7 +20,7 @@ from uvicorn.server import ServerState
 from objstore_core.base.config import config
 from objstore_site.console import web
 from objstore_site.console.application import BODY_BYTES
-from objstore_site.local.waiting import wait_until
+from objstore_site.system.waiting import wait_until
 from tests.support.certificates import write_certificate
 from tests.support.local_store import free_ports
 from tests.support.repository import REPOSITORY

@@ -10,7 +10,7 @@ from objstore_site.failover.program import Program
 from objstore_site.failover.roster import Host, Profile, Role, Roster
 from objstore_site.failover.site import Site
 from objstore_site.hosts import joining
-from objstore_site.local.child import Child
+from objstore_site.supervision.child import Child
 
 OWN = "127.0.0.1"
 

@@ -3,12 +3,12 @@
 import pytest
 
 from objstore_core.base.config import Config
+from objstore_site.embedded import programs
 from objstore_site.failover import etcd_versions, members
 from objstore_site.failover.reports import Health, View
 from objstore_site.failover.roster import Profile, Role
 from objstore_site.failover.site import Site
 from objstore_site.hosts import joining
-from objstore_site.local import programs
 
 RELEASES = {"3.4": "3.4.16", "3.5": "3.5.26", "3.6": "3.6.11", "3.7": "3.7.0"}
 

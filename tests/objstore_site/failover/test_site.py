@@ -14,8 +14,9 @@ from objstore_site.failover import roster as rosters
 from objstore_site.failover.roster import Role
 from objstore_site.failover.servers import ClusterServers
 from objstore_site.failover.site import Site
-from objstore_site.hosts import joining, membership
-from objstore_site.hosts.membership import Membership
+from objstore_site.home import membership
+from objstore_site.home.membership import Membership
+from objstore_site.hosts import joining
 from tests.support.repository import REPOSITORY
 
 GOLDEN = REPOSITORY / "tests" / "golden"

@@ -16,7 +16,8 @@ from django.core.management import CommandError, call_command
 
 from objstore_core.base.config import config
 from objstore_site.failover import roster
-from objstore_site.hosts import membership, proxy_config
+from objstore_site.home import membership
+from objstore_site.hosts import proxy_config
 from storage_nodes.models import Drive, Node, Zone
 from tests.support import balancers
 from tests.support.certificates import write_certificate

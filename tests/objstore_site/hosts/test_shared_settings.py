@@ -9,8 +9,9 @@ import pytest
 from objstore_core.base.config import apply_flags, config, override
 from objstore_core.base.errors import StoreError
 from objstore_core.base.settings.flags import read_flags
-from objstore_site.hosts import membership, remembered, shared_settings
-from objstore_site.hosts.membership import Membership
+from objstore_site.home import membership, remembered
+from objstore_site.home.membership import Membership
+from objstore_site.hosts import shared_settings
 from tests.support.repository import REPOSITORY
 
 pytestmark = pytest.mark.django_db

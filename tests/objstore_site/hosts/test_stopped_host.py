@@ -5,7 +5,7 @@ import socket
 
 import pytest
 
-from objstore_site.hosts import membership
+from objstore_site.home import membership
 from tests.support.hosts import Host, loopback_network
 
 

@@ -19,9 +19,10 @@ from objstore_site.failover import roster as rosters
 from objstore_site.failover import rotation
 from objstore_site.failover.roster import Host, Profile, Role, Roster
 from objstore_site.failover.rotation import Stage, Step
-from objstore_site.hosts import commands, joining, maintenance, membership
+from objstore_site.home import membership
+from objstore_site.hosts import commands, joining, maintenance
 from objstore_site.keys import cluster_password
-from objstore_site.local.waiting import NotInTime
+from objstore_site.system.waiting import NotInTime
 from tests.support.commands import run_on_terminal
 
 NEW, NAMES = "cd" * 24, ("node-1", "b", "c")

@@ -4,7 +4,7 @@ import sys
 
 import pytest
 
-from objstore_site.hosts import membership
+from objstore_site.home import membership
 from objstore_site.local import cluster
 
 

@@ -10,12 +10,12 @@ import pytest
 
 from objstore_core.base.config import Config
 from objstore_site import locks
+from objstore_site.embedded.redis import EmbeddedRedis
 from objstore_site.failover import data_directory, fencing, members
-from objstore_site.local import marks, waiting
-from objstore_site.local.home import Home
-from objstore_site.local.redis import EmbeddedRedis
+from objstore_site.home.directory import Home
 from objstore_site.processes import listeners
 from objstore_site.running import Servers, read_servers, servers_file, write_servers
+from objstore_site.system import marks, waiting
 
 SERVERS = Servers(database_url="postgresql:///a", redis_url="unix:///b")
 

@@ -14,9 +14,9 @@ from django.db import connection
 from django.db.migrations.loader import MigrationLoader
 
 from objstore_core.base.config import override
-from objstore_site.local import programs
-from objstore_site.local.postgres import create_database
-from objstore_site.preparation import recorded_sql, recording
+from objstore_site.embedded import programs
+from objstore_site.embedded.postgres import create_database
+from objstore_site.schema import recorded_sql, recording
 from tests.support import session
 
 NAME = "objstore_migrating"
@@ -118,7 +118,7 @@ def test_the_recorded_sql_is_current_and_creates_what_the_migrations_create(empt
 
     execute(START_OVER)
     is_current = statements(recording.record()) == statements(recorded_sql.FILE.read_text())
-    assert is_current, "Run `python -m objstore_site.preparation.recording`."
+    assert is_current, "Run `python -m objstore_site.schema.recording`."
     call_command("migrate", verbosity=0)
     migrated = contents(empty)
 

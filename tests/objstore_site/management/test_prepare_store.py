@@ -16,9 +16,9 @@ from objstore_core.django_helpers import statements
 from objstore_core.jobs.partitions import BY_DAY
 from objstore_core.tenants import accounts, credentials, tokens
 from objstore_core.tenants.models import AccessKey
-from objstore_site.hosts import membership
-from objstore_site.local import credentials as told
-from objstore_site.local.home import Home
+from objstore_site.home import credentials as told
+from objstore_site.home import membership
+from objstore_site.home.directory import Home
 from storage_nodes.models import Drive, Node, Zone
 from tests.support.commands import run
 

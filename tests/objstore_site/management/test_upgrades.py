@@ -15,9 +15,9 @@ from django.core.management.base import CommandError
 from django.db.migrations.executor import MigrationExecutor
 from django.db.migrations.loader import MigrationLoader
 
-from objstore_site.local.waiting import wait_until
 from objstore_site.management.commands import migrate
-from objstore_site.preparation import functions, recorded_sql
+from objstore_site.schema import functions, recorded_sql
+from objstore_site.system.waiting import wait_until
 from tests.support.repository import REPOSITORY
 
 OLD = sorted((REPOSITORY / "tests" / "golden").glob("schema-*.sql"))

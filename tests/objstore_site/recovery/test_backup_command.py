@@ -8,9 +8,9 @@ import pytest
 
 from objstore_core.base import clock
 from objstore_core.base.errors import BackupError
-from objstore_site.local import privileges
 from objstore_site.management.commands.backup import parse_time
 from objstore_site.recovery import restore
+from objstore_site.system import privileges
 
 
 @pytest.mark.parametrize(

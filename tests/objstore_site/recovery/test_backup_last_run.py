@@ -3,7 +3,7 @@
 from dataclasses import replace
 
 from objstore_core.base.config import config, override
-from objstore_site.recovery import last_run
+from objstore_site.home import last_run
 from storage_nodes.node import keyfile
 from tests.support.local_store import LocalStore
 

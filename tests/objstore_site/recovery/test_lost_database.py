@@ -9,8 +9,8 @@ from objstore_site.failover import data_directory
 from objstore_site.failover.reports import Report
 from objstore_site.failover.roster import Host, Profile, Role, Roster
 from objstore_site.failover.site import Site
-from objstore_site.hosts import membership
-from objstore_site.hosts.membership import Membership
+from objstore_site.home import membership
+from objstore_site.home.membership import Membership
 from objstore_site.recovery import lost_database as recovery
 from objstore_site.recovery.lost_database import Survey
 

@@ -8,7 +8,7 @@ import pytest
 from objstore_core.base import notices
 from objstore_core.base.errors import InvalidRequest
 from objstore_site.failover.merge_trigger import Attempt
-from objstore_site.local.home import Home
+from objstore_site.home.directory import Home
 from objstore_site.recovery import unattended
 
 

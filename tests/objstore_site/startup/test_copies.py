@@ -6,9 +6,10 @@ import shutil
 import pytest
 
 from objstore_core.base.errors import ConfigurationError
-from objstore_site.local.drives import remembered_drives
+from objstore_site.home import location
+from objstore_site.home.drives import remembered_drives
 from objstore_site.management.commands.rebuild import home_drives
-from objstore_site.startup import copies, location
+from objstore_site.startup import copies
 from tests.support.repository import REPOSITORY
 from tests.support.stopped_store import config_of, stopped_store
 

@@ -9,11 +9,12 @@ import pytest
 
 from objstore_core.base import notices
 from objstore_core.base.config import override
-from objstore_site.local.complaint import Complaint
-from objstore_site.local.home import Home
+from objstore_site.home import location
+from objstore_site.home.directory import Home
 from objstore_site.server import command, directories
-from objstore_site.startup import database_files, location, missing_home, repairs
-from storage_nodes.node import mounts, probe
+from objstore_site.startup import database_files, missing_home, repairs
+from objstore_site.system.complaint import Complaint
+from storage_nodes.volumes import mounts, probe
 from tests.support.stopped_store import config_of, stopped_store
 
 

@@ -12,14 +12,15 @@ from objstore_api.dashboard import attention
 from objstore_core.base import clock
 from objstore_core.base import config as configuration
 from objstore_core.base.observability import metrics
+from objstore_site.embedded.postgres import EmbeddedPostgres
 from objstore_site.failover import overview, roster
 from objstore_site.failover.client import Agents
 from objstore_site.failover.reports import Report, Standby, View, view_file
 from objstore_site.failover.roster import Host, Profile, Role, Roster
-from objstore_site.hosts import membership, service
-from objstore_site.local.durability import describe_service
-from objstore_site.local.home import Home
-from objstore_site.local.postgres import EmbeddedPostgres
+from objstore_site.home import membership
+from objstore_site.home.directory import Home
+from objstore_site.hosts import service
+from objstore_site.hosts.durability import describe_service
 from storage_nodes.cluster.registration import cluster_key
 from storage_nodes.models import Drive, Node
 from tests.support.clusters import store_coded

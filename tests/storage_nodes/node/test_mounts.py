@@ -5,9 +5,9 @@ from pathlib import Path
 
 import pytest
 
-from storage_nodes.node import mounts, probe
 from storage_nodes.node.identity import IDENTITY
-from storage_nodes.node.mounts import Mount, Position
+from storage_nodes.volumes import mounts, probe
+from storage_nodes.volumes.mounts import Mount, Position
 
 
 @pytest.mark.parametrize(

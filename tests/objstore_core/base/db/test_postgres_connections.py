@@ -20,7 +20,7 @@ from objstore_core.base.db.pools import COMMIT, MISC, Lanes
 from objstore_core.base.db.standbys import STANDBYS, Standbys, StandbyWaits
 from objstore_core.base.errors import ConfigurationError, UnknownOutcome
 from objstore_site.addresses import django_database
-from objstore_site.local.postgres import EmbeddedPostgres, create_database
+from objstore_site.embedded.postgres import EmbeddedPostgres, create_database
 from objstore_site.processes.safety import refuse_unsafe_database
 from tests.support.local_store import wait_for
 from tests.support.nodes import eventually

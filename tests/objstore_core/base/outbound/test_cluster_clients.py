@@ -16,8 +16,8 @@ from objstore_features.namespace.transport.pool import Pool
 from objstore_site.failover import __main__ as agent
 from objstore_site.failover import certificates, client, etcd
 from objstore_site.failover.program import Program
+from objstore_site.home.membership import Membership
 from objstore_site.hosts import joining
-from objstore_site.hosts.membership import Membership
 from objstore_site.processes.readiness import probe_gateway
 from storage_nodes.journal.rebuild.remote import RemoteHost
 from storage_nodes.stores.http import HttpNode

@@ -18,8 +18,8 @@ from objstore_core.base.config import override
 from objstore_core.base.errors import ConfigurationError
 from objstore_core.base.settings.redis_url import RedisAddress
 from objstore_site import settings
-from objstore_site.local import programs
-from objstore_site.local.waiting import wait_until
+from objstore_site.embedded import programs
+from objstore_site.system.waiting import wait_until
 from tests.support.certificates import write_certificate
 from tests.support.local_store import free_ports
 

@@ -3,10 +3,10 @@
 import pytest
 
 from objstore_core.base.config import Config
+from objstore_site.embedded.postgres import EmbeddedPostgres
 from objstore_site.failover import data_directory
 from objstore_site.failover.site import Site
 from objstore_site.hosts import joining
-from objstore_site.local.postgres import EmbeddedPostgres
 from tests.support.directories import store_directory
 from tests.support.hosts import loopback_network
 from tests.support.postgres_servers import execute

@@ -5,11 +5,11 @@ from collections import namedtuple
 
 import pytest
 
+from objstore_site.embedded.servers import LocalServers
 from objstore_site.failover import clones, data_directory
 from objstore_site.failover.base_backup import CloneError, Source
-from objstore_site.local import database_path
-from objstore_site.local.complaint import Complaint
-from objstore_site.local.servers import LocalServers
+from objstore_site.home import database_path
+from objstore_site.system.complaint import Complaint
 from tests.support.postgres_servers import execute
 
 

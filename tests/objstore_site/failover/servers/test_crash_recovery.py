@@ -2,8 +2,8 @@
 
 import pytest
 
-from objstore_site.local import postgres
-from objstore_site.local.waiting import NotInTime
+from objstore_site.embedded import postgres
+from objstore_site.system.waiting import NotInTime
 from tests.support.postgres_servers import crash, execute
 
 SEGMENTS = 12

@@ -9,12 +9,12 @@ import pytest
 
 from objstore_core.base.config import Config
 from objstore_core.base.errors import InvalidRequest
+from objstore_site.embedded import postgres_upgrade, programs
+from objstore_site.embedded.postgres import EmbeddedPostgres, create_database
+from objstore_site.home.directory import Home
 from objstore_site.hosts.postgres_upgrade import upgrade
-from objstore_site.local import postgres_upgrade, programs
-from objstore_site.local.complaint import Complaint
-from objstore_site.local.home import Home
-from objstore_site.local.plan import REPOSITORY
-from objstore_site.local.postgres import EmbeddedPostgres, create_database
+from objstore_site.system.complaint import Complaint
+from objstore_site.system.installation import REPOSITORY
 from tests.support.postgres_servers import crash
 
 OLD, NEW = programs.POSTGRESQL - 1, programs.POSTGRESQL

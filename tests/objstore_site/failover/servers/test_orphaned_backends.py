@@ -6,9 +6,9 @@ from types import SimpleNamespace
 import psutil
 import psycopg
 
+from objstore_site.embedded.postgres import EmbeddedPostgres, is_alive
 from objstore_site.failover import data_directory
-from objstore_site.local.home import Home
-from objstore_site.local.postgres import EmbeddedPostgres, is_alive
+from objstore_site.home.directory import Home
 from tests.support.local_store import wait_for
 
 LOOP = b"DO $$ BEGIN RAISE WARNING 'looping'; LOOP END LOOP; END $$"

@@ -8,7 +8,7 @@ import pytest
 from objstore_core.base.errors import BackupError
 from objstore_core.django_helpers import statements
 from objstore_core.tenants import credentials
-from objstore_site.local import programs
+from objstore_site.embedded import programs
 from objstore_site.recovery import last_changes, procedure
 from storage_nodes.journal.rebuild import history
 from storage_nodes.journal.rebuild.directories import open_all

@@ -21,7 +21,7 @@ from objstore_core.tenants.iam.actors import Actor
 from objstore_core.tenants.iam.models import IamGroup, IamRole, ManagedPolicy, OidcProvider
 from objstore_core.tenants.models import AccountUser
 from objstore_features.identity import host_keys, ssh_keys
-from objstore_site.preparation import functions
+from objstore_site.schema import functions
 from storage_nodes.cluster import default_policy, policy_record
 from storage_nodes.journal import queries, registry, schema, triggers
 from storage_nodes.journal.rebuild import tables

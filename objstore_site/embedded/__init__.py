@@ -1,0 +1,1 @@
+"""The PostgreSQL and Redis servers that a home runs itself."""

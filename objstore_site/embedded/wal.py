@@ -1,0 +1,102 @@
+"""How far the write-ahead log of a PostgreSQL data directory reaches, read from its files."""
+
+from __future__ import annotations
+
+import re
+import struct
+import subprocess
+from contextlib import suppress
+from pathlib import Path
+
+from objstore_site.embedded import programs
+
+SEGMENT_BYTES = 16 << 20
+UNKNOWN = (0, 0)
+SEGMENT_NAME = re.compile(r"[0-9A-F]{24}")
+# Magic number, flags, timeline and the page's own address.
+_PAGE_HEADER = struct.Struct("=HHIQ")
+_LSN = r"([0-9A-F]+)/([0-9A-F]+)"
+_TIMEOUT_S = 60
+
+
+def segment_start(name: str) -> tuple[int, int]:
+    """The timeline and the first LSN of the segment with this file name."""
+    return int(name[:8], 16), (int(name[8:16], 16) << 32) + int(name[16:], 16) * SEGMENT_BYTES
+
+
+def written_segments(data: Path) -> list[tuple[int, int]]:
+    """The starts of the segments that hold WAL, in order, without recycled and empty files."""
+    found = []
+    for file in (data / "pg_wal").glob("*"):
+        if SEGMENT_NAME.fullmatch(file.name):
+            with suppress(FileNotFoundError, struct.error), file.open("rb") as segment:
+                magic, _, _, address = _PAGE_HEADER.unpack(segment.read(_PAGE_HEADER.size))
+                if magic and address == segment_start(file.name)[1]:
+                    found.append(segment_start(file.name))
+    return sorted(found)
+
+
+def position(data: Path) -> tuple[int, int]:
+    """The timeline and LSN that a server would reach by replaying all of this directory's WAL.
+
+    The server may be running or stopped. `UNKNOWN` if the directory holds no complete database.
+    """
+    try:
+        if not (data / "global" / "pg_control").exists():
+            return UNKNOWN
+        binaries = programs.postgresql(int((data / "PG_VERSION").read_text()))
+        # The control file lags behind by up to a checkpoint, so it is only a lower bound.
+        return max(_controlled_position(binaries, data), _last_record_end(binaries, data))
+    except (OSError, ValueError, RuntimeError, subprocess.TimeoutExpired):
+        return UNKNOWN
+
+
+def _controlled_position(binaries: Path, data: Path) -> tuple[int, int]:
+    text, found = _output(binaries / "pg_controldata", data), [UNKNOWN]
+    for timeline_label, lsn_label in (
+        ("Latest checkpoint's TimeLineID", "Latest checkpoint location"),
+        ("Min recovery ending loc's timeline", "Minimum recovery ending location"),
+    ):
+        timeline = re.search(rf"{timeline_label}: *(\d+)", text)
+        lsn = re.search(rf"{lsn_label}: *{_LSN}", text)
+        if timeline and lsn:
+            found.append((int(timeline[1]), _parse(lsn)))
+    return max(found)
+
+
+def _last_record_end(binaries: Path, data: Path) -> tuple[int, int]:
+    # The last segments may hold only the rest of a record that began in an earlier one.
+    segments = written_segments(data)
+    for timeline, start in reversed(segments):
+        last = max(lsn for other, lsn in segments if other == timeline)
+        text = _output(
+            binaries / "pg_waldump",
+            "--stats",
+            f"--path={data / 'pg_wal'}",
+            f"--timeline={timeline}",
+            f"--start={_format(start)}",
+            f"--end={_format(last + SEGMENT_BYTES)}",
+        )
+        if end := re.search(rf"WAL statistics between \S+ and {_LSN}", text):
+            return timeline, _parse(end)
+    return UNKNOWN
+
+
+def _output(*command: str | Path) -> str:
+    """The exit code is ignored, because pg_waldump reports the end of the WAL as an error."""
+    return subprocess.run(
+        command,
+        check=False,
+        capture_output=True,
+        text=True,
+        env={"LC_ALL": "C"},
+        timeout=_TIMEOUT_S,
+    ).stdout
+
+
+def _parse(lsn: re.Match[str]) -> int:
+    return (int(lsn[1], 16) << 32) + int(lsn[2], 16)
+
+
+def _format(lsn: int) -> str:
+    return f"{lsn >> 32:X}/{lsn & 0xFFFFFFFF:X}"

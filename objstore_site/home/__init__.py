@@ -1,0 +1,1 @@
+"""The layout of a store's home directory, and the records in it."""

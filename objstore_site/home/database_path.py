@@ -1,0 +1,96 @@
+"""Where the data directory is when a home's `postgresql` is a symbolic link or a mount point.
+
+A data directory is replaced by renaming, which would lose a link and fails on a mount point. So a
+link is followed, and a mounted file system holds the data directory as `data`.
+"""
+
+from __future__ import annotations
+
+import ctypes
+import os
+from pathlib import Path
+
+from objstore_site.system.complaint import Complaint
+from storage_nodes.volumes import mounts
+
+_NESTED, _MARK = "data", "PG_VERSION"
+_AT_FDCWD, _RENAME_EXCHANGE = -100, 2
+
+
+def locate(entry: Path) -> Path:
+    """The data directory for the home's `entry`. A database directly on a mount point stays."""
+    place = _followed(entry)
+    if os.path.exists(place / _MARK):
+        return place
+    return place / _NESTED if os.path.isdir(place / _NESTED) or _is_mount(place) else place
+
+
+def is_on_mount_point(entry: Path) -> bool:
+    """Whether a database lies directly on a mount point."""
+    return (entry / _MARK).exists() and _is_mount(entry)
+
+
+def make_renamable(entry: Path) -> None:
+    """Move a stopped database that lies directly on a mount point into `data` there."""
+    if not is_on_mount_point(entry):
+        return
+    place = _followed(entry)
+    nested, owner = place / _NESTED, (place / _MARK).stat()
+    nested.mkdir(mode=0o700, exist_ok=True)
+    os.chown(nested, owner.st_uid, owner.st_gid)
+    for name in set(os.listdir(place)) - {_NESTED, _MARK, "lost+found"}:
+        (place / name).rename(nested / name)
+    # Last, because it shows that the move is unfinished.
+    sync_directory(nested)
+    (place / _MARK).rename(nested / _MARK)
+    sync_directory(place)
+
+
+def finish_move(entry: Path) -> None:
+    """Complete a `make_renamable` that was interrupted."""
+    if (entry / _NESTED).is_dir():
+        make_renamable(entry)
+
+
+def refuse_broken_link(entry: Path, *, may_create: bool = False) -> None:
+    """With `may_create`, only the directory that holds the link's target must exist."""
+    target = _followed(entry)
+    if entry.is_symlink() and not (target.parent if may_create else target).is_dir():
+        raise Complaint(
+            f"{entry} is a link to {target}, which does not exist. Mount that disk, or create the"
+            " directory."
+        )
+
+
+def has_files(data: Path) -> bool:
+    return data.is_dir() and any(data.iterdir())
+
+
+def exchange(one: Path, other: Path) -> None:
+    """Swap two directories of one file system atomically."""
+    libc = ctypes.CDLL(None, use_errno=True)
+    paths = (_AT_FDCWD, os.fsencode(one), _AT_FDCWD, os.fsencode(other))
+    if libc.renameat2(*paths, _RENAME_EXCHANGE):
+        raise OSError(ctypes.get_errno(), os.strerror(ctypes.get_errno()), str(other))
+    sync_directory(other.parent)
+
+
+def sync_directory(path: Path) -> None:
+    """Make the renames in a directory durable."""
+    descriptor = os.open(path, os.O_RDONLY)
+    try:
+        os.fsync(descriptor)
+    finally:
+        os.close(descriptor)
+
+
+def _followed(entry: Path) -> Path:
+    return Path(os.path.realpath(entry)) if os.path.islink(entry) else entry
+
+
+def _is_mount(path: Path) -> bool:
+    """Unlike `Path.is_mount`, this finds a bind mount within one file system."""
+    try:
+        return Path(os.path.realpath(path)) in (one.point for one in mounts.table())
+    except OSError:
+        return os.path.ismount(path)

@@ -1,0 +1,245 @@
+"""The recovery that a single host's start runs by itself, while no other process of it runs.
+
+It chooses among the steps that `objstore rebuild` and `objstore reconcile` take, and never one that
+would need `--discard`. A database is deleted only once its replacement is verified.
+"""
+
+from __future__ import annotations
+
+import json
+import logging
+import shlex
+import shutil
+import subprocess
+from collections.abc import Callable, Iterator, Sequence
+from contextlib import contextmanager, suppress
+from dataclasses import replace
+from pathlib import Path
+
+from django.db import connections
+
+from objstore_core.base import notices
+from objstore_core.base.config import Config
+from objstore_core.base.db import conninfo
+from objstore_core.base.db.conninfo import Connection
+from objstore_core.base.errors import BackupError, ConfigurationError, StoreError
+from objstore_core.base.wording import counted
+from objstore_features.backup import reconcile, scratch
+from objstore_features.events.recovery import restore_queue
+from objstore_site.embedded.servers import LocalServers
+from objstore_site.home import location
+from objstore_site.home.directory import Home
+from objstore_site.preparation import host
+from objstore_site.recovery import comparison, last_changes, procedure, report
+from objstore_site.schema import migrating
+from objstore_site.startup import database_files
+from storage_nodes.journal.files import ENOUGH
+from storage_nodes.journal.rebuild import history
+from storage_nodes.journal.rebuild.directories import open_all
+from storage_nodes.journal.rebuild.rebuilding import rebuild
+from storage_nodes.journal.rebuild.report import Report
+from storage_nodes.node import history_mark
+
+log = logging.getLogger("objstore_site.recovery.automatic")
+
+# In the marker of a copied database that could not be rebuilt yet.
+_COMPARED = "compared"
+_AUDIT = "INSERT INTO audit (actor, action, subject, detail) VALUES ('start', %s, 'automatic', %s)"
+_IS_IN_USE = """
+SELECT FROM pg_stat_activity WHERE datname = current_database() AND pid <> pg_backend_pid()
+   AND starts_with(application_name, 'objstore')
+"""
+
+
+class Recovery:
+    """One run. `drives` are the paths of this store's drives that respond."""
+
+    def __init__(self, config: Config, drives: Sequence[Path], say: Callable[[str], None]) -> None:
+        self._config, self._drives, self._say = config, drives, say
+        self._home = Home(config.home)
+        self._is_embedded = host.is_embedded(config, config.database.url)
+        self._copied = config.home / database_files.COPIED_FILE
+        self._is_new_copy = self._copied.exists() and self._copied.read_text() != _COMPARED
+
+    def run(self, damage: str = "") -> None:
+        """`damage` says why the embedded database cannot be used.
+
+        Raises `ConfigurationError` if the store is left without a database. If the database merely
+        stays as it was, a notice says why.
+        """
+        data = self._home.database
+        for former in sorted(data.parent.glob(f"{data.name}.before-recovery-*")):
+            self._release(former, is_verified=False)
+        if not damage:
+            try:
+                self._recover()
+            except Exception as error:
+                if not (self._is_embedded and database_files.shows_damage(str(error))):
+                    raise
+                damage = " ".join(str(error).split())
+        if damage:
+            self._replace_damaged(damage)
+        if self._is_new_copy and self._drives and self._copied.exists():
+            self._copied.write_text(_COMPARED)
+            self._say("The database is a copy of a running one. The next start tries a rebuild.")
+
+    def _recover(self) -> None:
+        with self._database() as connection:
+            if comparison.is_database_empty(connection):
+                if host.needs_recovery(self._config, connection, self._drives):
+                    self._rebuild("The database is missing.")
+                return
+            is_replaceable = self._copied.exists() and self._journal_all(connection)
+            is_needed = host.needs_recovery(self._config, connection, self._drives)
+            is_needed |= self._is_new_copy and host.is_alone(self._config)
+        if not (is_replaceable and self._replace_copy()) and is_needed and self._drives:
+            self._merge()
+
+    def _journal_all(self, connection: Connection) -> bool:
+        """Whether the journal now has everything that the copied database has."""
+        if not host.is_alone(self._config):
+            return False
+        return last_changes.complete_journal(connection, open_all(self._drives)[0])
+
+    def _replace_copy(self) -> bool:
+        """PostgreSQL cannot tell whether files that were copied one by one fit together."""
+        former = database_files.set_aside(self._home, "before-recovery")
+        try:
+            with self._database():
+                result = self._rebuild("The database was copied while its server ran.")
+        except Exception:
+            log.exception("The copied database could not be rebuilt, so it is used as it is")
+            shutil.rmtree(self._home.database)
+            former.rename(self._home.database)
+            return False
+        self._release(former, is_verified=not (result.versions_unreadable or result.gaps))
+        return True
+
+    def _replace_damaged(self, damage: str) -> None:
+        recorded = location.newest(self._drives)
+        if (recorded and recorded.has_other_hosts) or not history.find(open_all(self._drives)[0]):
+            raise ConfigurationError(
+                f"The database is damaged, and the drives here cannot replace it: {damage}"
+                " Make all drives available, move it away, and run `objstore rebuild`."
+            )
+        former = database_files.set_aside(self._home, "damaged")
+        self._say(f"The damaged database is kept in {former}. {damage}")
+        with self._database():
+            self._rebuild("The database was damaged.")
+
+    def _rebuild(self, cause: str) -> Report:
+        lost: list[str] = []
+
+        def finish(connection: Connection, journal: history.History, result: Report) -> None:
+            _require_enough_drives(connection, result)
+            lost.extend(report.unreadable(reconcile.unreadable(connection, result.segments_lost)))
+            connection.execute(_AUDIT, ("cluster.rebuild", json.dumps({"cause": cause})))
+
+        url, steps = self._config.database.url, [restore_queue, finish]
+        try:
+            result = rebuild(url, self._drives, accept_gaps=self._accepts_gaps(), finishers=steps)
+        except ConfigurationError as error:
+            drives = [word for path in self._drives for word in ("--drive", str(path))]
+            command = shlex.join(["objstore", "rebuild", "--home", str(self._home.path), *drives])
+            raise ConfigurationError(
+                f"{cause} It cannot be rebuilt safely. {error.message} The command is `{command}`."
+            ) from None
+        self._copied.unlink(missing_ok=True)
+        self._say(
+            f"{cause} Rebuilt it from {counted(result.drives_found, 'drive')}, with"
+            f" {counted(result.rows['version'], 'version')}, up to {result.reached}."
+        )
+        for line in (*result.notes, *lost):
+            self._say(line)
+        return result
+
+    def _accepts_gaps(self) -> bool:
+        """In a copy, a drive that was copied late knows of journal files that came too late."""
+        marks = (path / history_mark.FILE for path in self._drives)
+        if not (self._is_new_copy or any(map(database_files.was_copied, marks))):
+            return False
+        directories = open_all(self._drives)[0]
+        recorded, journal = location.newest(self._drives), history.find(directories)
+        # Each file went to `ENOUGH` drives, so fewer missing ones cannot hold the only copies.
+        has_enough = recorded is not None and len(recorded.drives) - len(directories) < ENOUGH
+        return has_enough and journal is not None and not (journal.gaps or journal.is_mixed)
+
+    def _merge(self) -> None:
+        former = self._copy_database()
+        plan = procedure.Plan(cause=procedure.AUTOMATIC, accepts_gaps=self._accepts_gaps())
+        try:
+            with self._database() as connection, connection.transaction():
+                if not self._is_embedded and connection.execute(_IS_IN_USE).rowcount:
+                    raise ConfigurationError("Other processes of the store use the database.")
+                result = procedure.run(connection, open_all(self._drives)[0], plan)
+                connection.execute(_AUDIT, ("cluster.reconcile", json.dumps({"gaps": result.gaps})))
+        except Exception as error:
+            self._release(former, is_verified=True)  # the transaction has changed nothing
+            if self._is_embedded and database_files.shows_damage(str(error)):
+                raise
+            log.exception("The automatic recovery failed")
+            self._post_refusal(error.message if isinstance(error, StoreError) else f"{error}.")
+            return
+        self._say("The database and the drives did not match, and were reconciled.")
+        for line in report.lines(result):
+            self._say(line)
+        is_incomplete = result.outcome and result.outcome.is_incomplete
+        has_conflicts = result.merged and result.merged.conflicts
+        self._release(former, is_verified=not (is_incomplete or has_conflicts))
+
+    def _post_refusal(self, reason: str) -> None:
+        home = shlex.quote(str(self._home.path))
+        notice = notices.Notice(
+            f"The database and the drives do not match, and the start could not fix that. {reason}",
+            f"Stop the store, and run `objstore reconcile --home {home}`"
+            " with the option that this names, if any.",
+            is_critical=True,
+        )
+        notices.post(self._home.path, notices.RECOVERY, notice)
+
+    def _copy_database(self) -> Path | None:
+        """Without room for a copy, the merge's single transaction is the only way back."""
+        if not self._is_embedded:
+            return None
+        copy, data = database_files.sibling(self._home, "before-recovery"), self._home.database
+        with suppress(BackupError, subprocess.CalledProcessError):
+            size_bytes = sum(file.lstat().st_size for file in data.rglob("*"))
+            scratch.require_space(data, 2 * size_bytes, "a copy and the merge")
+            subprocess.run(["cp", "-aLT", "--reflink=auto", data, copy], check=True)
+            return copy
+        shutil.rmtree(copy, ignore_errors=True)
+        return None
+
+    def _release(self, former: Path | None, *, is_verified: bool) -> None:
+        if former is not None and is_verified:
+            shutil.rmtree(former, ignore_errors=True)
+        elif former is not None:
+            self._say(f"The former database is kept in {former} until you delete it.")
+
+    @contextmanager
+    def _database(self) -> Iterator[Connection]:
+        """The migrated database. An embedded server runs only inside the block."""
+        settings = self._config.database
+        own = replace(settings, url="") if self._is_embedded else settings
+        servers = LocalServers.of(replace(self._config, database=own), self._home)
+        servers.redis = None
+        try:
+            servers.start()
+            migrating.migrate()
+            connections.close_all()
+            with conninfo.connect(settings, "recovery", autocommit=True) as connection:
+                yield connection
+        finally:
+            connections.close_all()
+            servers.stop()
+
+
+def _require_enough_drives(connection: Connection, result: Report) -> None:
+    """A few drives may be just those that had dropped out, with a journal of that time."""
+    [(known,)] = connection.execute("SELECT count(*) FROM drive WHERE state <> 'removed'")
+    may_lack_journal = known - result.drives_found >= ENOUGH
+    if 2 * result.drives_found < known and (may_lack_journal or result.versions_unreadable):
+        raise ConfigurationError(
+            f"Only {result.drives_found} of {known} drives are here. Mount the others, or rebuild"
+            " without them."
+        )

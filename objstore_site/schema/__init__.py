@@ -1,0 +1,1 @@
+"""Installs the database's tables and functions."""

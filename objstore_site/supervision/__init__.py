@@ -1,0 +1,1 @@
+"""Starts child processes, restarts them and stops them."""

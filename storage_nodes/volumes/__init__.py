@@ -1,0 +1,1 @@
+"""What a volume can do, which file system it is, and which disks it lies on."""

@@ -1,0 +1,235 @@
+"""Drive paths are remembered, and a new store gets a default policy that fits them."""
+
+import shutil
+from dataclasses import replace
+from unittest.mock import Mock
+
+import pytest
+from django.core.management.base import CommandError
+from django.db.models.functions import Now
+
+from buckets import control, extra_drives
+from buckets import default_policy as policy_service
+from objstore_core.base import notices
+from objstore_core.base.config import config, override
+from objstore_core.base.errors import ConfigurationError, InvalidRequest, NodeUnreachable
+from objstore_core.jobs.models import JobFamily
+from objstore_core.tenants.models import Audit, Tenant
+from objstore_site.home.directory import Home
+from objstore_site.home.drives import remembered_drives
+from objstore_site.hosts.consolidation import consolidate
+from storage_nodes.cluster import default_policy, expansion
+from storage_nodes.models import DefaultPolicy, Drive, Node
+from storage_nodes.node import one_drive
+from storage_nodes.policy import policy
+from tests.support.commands import run
+
+pytestmark = pytest.mark.django_db
+
+
+@pytest.fixture(autouse=True)
+def home(tmp_path, monkeypatch, settings):
+    settings.PASSWORD_HASHERS = ["django.contrib.auth.hashers.MD5PasswordHasher"]
+    monkeypatch.chdir(tmp_path)
+    home = tmp_path / "home"
+    home.mkdir()
+    with override(
+        replace(config(), home=home),
+        nodes={"key_file": home / "node.key"},
+        console={"secret_key_file": home / "django.key"},
+    ):
+        yield home
+
+
+def prepare(*paths):
+    run("prepare_store", "--nodes", *(["--drives", *paths] if paths else []))
+
+
+def registered():
+    return sorted(drive.path.rpartition("/")[2] for drive in Drive.objects.exclude(state="removed"))
+
+
+@pytest.mark.parametrize(("count", "losses"), list(enumerate([0, 1, 2, 2, 2, 2, 3, 3, 3, 3], 1)))
+def test_buckets_of_a_new_store_fit_its_drives(home, count, losses):
+    prepare(*map(str, range(count)))
+
+    bucket = control.create(Tenant.objects.get().pk, "photos", region="us-east-1")
+
+    chosen = policy(bucket.storage_policy)
+    assert (chosen.width, chosen.parity) == (min(count, 9), losses)
+    promise = f"survives the loss of {losses} drive" if losses else "no redundancy"
+    assert promise in Home(home).durability.read_text()
+
+
+def test_an_explicit_policy_wins_even_if_it_equals_the_default():
+    prepare("a")
+
+    with override(replace(config(), explicit=frozenset({"OBJSTORE_CODING_DEFAULT_POLICY"}))):
+        assert default_policy.current() == "ec-6-3"
+
+
+def test_a_store_that_predates_the_choice_keeps_its_policy():
+    with override(cluster={"nodes": 1}):
+        prepare()
+        DefaultPolicy.objects.all().delete()
+        Audit.objects.all().delete()
+        prepare()
+
+    assert default_policy.current() == "ec-6-3"
+
+
+def test_drives_can_be_added_reordered_and_moved(tmp_path):
+    prepare("a", "b")
+    (tmp_path / "a").rename("moved")
+    prepare("c", "b/", "moved")
+    prepare()
+
+    assert (registered(), default_policy.current()) == (["b", "c", "moved"], "rep-2")
+
+
+def test_leaving_out_a_drive_is_refused(home, tmp_path):
+    prepare("a", "b")
+
+    with pytest.raises(CommandError, match=r"also uses .*/b\."):
+        prepare("a", "typo")
+
+    assert registered() == [path.name for path in remembered_drives(home)] == ["a", "b"]
+    assert not (tmp_path / "typo").exists()
+
+
+@pytest.mark.parametrize("state", ["active", "removed"])
+def test_a_restart_does_not_recreate_a_missing_drive(home, tmp_path, state):
+    prepare("a", "b")
+    shutil.rmtree("b")
+    Drive.objects.filter(path__endswith="/b").update(state=state)
+
+    prepare()
+
+    assert not (tmp_path / "b").exists()
+    assert "no redundancy" in Home(home).durability.read_text()
+
+
+def test_a_store_with_drives_in_its_home_refuses_paths():
+    prepare()
+
+    with pytest.raises(ConfigurationError, match="without drive paths"):
+        prepare("a")
+
+
+@pytest.mark.parametrize(
+    ("second", "message"),
+    [
+        ("./a", "overlap"),
+        ("a/b", "overlap"),
+        ("", "is empty"),
+        ("home", "contains the home"),
+        ("photos", "not empty"),
+        ("photos/cat.jpg", "Not a directory"),
+    ],
+)
+def test_an_unusable_path_changes_nothing(home, tmp_path, second, message):
+    (tmp_path / "photos").mkdir()
+    (tmp_path / "photos/cat.jpg").touch()
+
+    with pytest.raises(ConfigurationError, match=message):
+        prepare("a", second)
+
+    assert not (tmp_path / "a").exists()
+    assert registered() == remembered_drives(home) == []
+
+
+def test_version_1_of_the_drives_file_is_read_and_a_newer_one_refused(home):
+    (home / "drives.json").write_text('{"version": 1, "drives": ["/mnt/a"]}')
+    assert list(map(str, remembered_drives(home))) == ["/mnt/a"]
+
+    (home / "drives.json").write_text('{"version": 2}')
+    with pytest.raises(ConfigurationError, match="version 2"):
+        remembered_drives(home)
+
+
+def test_a_store_moves_although_a_drive_is_missing(tmp_path):
+    prepare("old/a", "old/b", "old/c")
+    shutil.move("old", "new")
+    shutil.rmtree("new/b")
+
+    prepare("new/a", "new/b", "new/c")
+
+    assert sorted(one.path for one in Drive.objects.all()) == [f"{tmp_path}/new/{n}" for n in "abc"]
+    assert not (tmp_path / "new" / "b").exists()
+
+
+def test_a_replaced_drive_stays_known_and_a_working_one_is_not_replaced(home):
+    prepare("a", "b")
+    (home / "nodes" / "node-1").mkdir(parents=True)
+    with pytest.raises(CommandError, match="still holds"):
+        run("drive", "replace", "b")
+    shutil.rmtree("b")
+
+    run("drive", "replace", "b")
+    prepare("a", "b")
+
+    assert [one.state for one in Drive.objects.order_by("pk")] == ["active", "gone", "active"]
+
+
+def test_a_new_copy_leaves_the_originals_backups_alone_until_it_is_told(home):
+    prepare("a")
+    (home / notices.COPY_FILE).write_text("/srv/original")
+
+    with override(backup={"destination": "/mnt/backups"}):
+        prepare("a")
+        JobFamily.objects.all().delete()  # as a restore to an earlier time does
+        prepare("a")
+
+    paused = sorted(JobFamily.objects.filter(paused=True).values_list("name", flat=True))
+    assert (paused, list(notices.read(home))) == (["backup", "backup_wal"], [notices.COPY])
+    with pytest.raises(CommandError, match="original's backups"):
+        run("backup", "create")
+    for name in paused:
+        run("jobs", "resume", "--family", name)
+    assert (notices.read(home), (home / notices.COPY_FILE).exists()) == ({}, False)
+
+
+@pytest.fixture
+def single(home, monkeypatch):
+    monkeypatch.setattr(extra_drives, "NOTICE_S", 0)
+    monkeypatch.setattr(expansion, "_ask", Mock(side_effect=NodeUnreachable()))
+    one_drive.mark(home)
+    prepare()
+
+
+def test_the_start_of_one_drive_says_what_it_lacks(single, home):
+    assert (registered(), default_policy.current()) == (["drive-1"], "rep-1")
+    assert "detected but not repaired" in Home(home).durability.read_text()
+    assert "--erasure-coding" in Home(home).durability.read_text()
+
+
+def test_one_drive_gets_directories_for_a_coded_default(single, django_capture_on_commit_callbacks):
+    with django_capture_on_commit_callbacks(execute=True):
+        policy_service.change("ec-2-1", actor="test")
+        assert registered() == ["drive-1"], "a dry run must leave nothing behind"
+    assert registered() == ["drive-1", "extra-1", "extra-2"]
+
+
+def test_a_coded_bucket_gets_its_directories_at_the_next_start_and_changes_no_default(single):
+    control.create(Tenant.objects.get().pk, "coded", region="us-east-1", storage_policy="ec-4-2")
+    prepare()
+    Node.objects.update(last_seen=Now())
+    policy_service.review()
+    assert (len(registered()), default_policy.current()) == (6, "rep-1")
+    with pytest.raises(InvalidRequest, match="bucket coded"):
+        consolidate(print, actor="test")
+
+
+def test_drives_outside_the_home_are_not_consolidated():
+    prepare("a", "b")
+    with pytest.raises(InvalidRequest, match="Only a single host"):
+        consolidate(print, actor="test")
+    assert default_policy.current() == "rep-2"
+
+
+def test_a_start_that_adds_erasure_coding_announces_the_change(home, single):
+    prepare()
+    assert "no redundancy" in Home(home).durability.read_text()
+    one_drive.unmark(home)
+    prepare()
+    assert "changes from rep-1" in Home(home).durability.read_text()
