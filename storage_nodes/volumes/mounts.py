@@ -2,12 +2,17 @@
 
 from __future__ import annotations
 
+import fcntl
 import os
 import re
 from dataclasses import dataclass
 from pathlib import Path
 
 TABLE = Path("/proc/self/mountinfo")
+# These derive `f_fsid` from their UUID. Others use the device number, which a reboot may change.
+_STABLE_FSID = {"ext2", "ext3", "ext4", "btrfs", "zfs", "bcachefs", "tmpfs"}
+_NETWORK = {"nfs", "nfs4", "cifs", "smb3"}
+_XFS_IOC_FSGEOMETRY_V1, _XFS_GEOMETRY_BYTES, _XFS_UUID = 0x80705864, 112, slice(64, 80)
 
 
 @dataclass(frozen=True)
@@ -18,6 +23,8 @@ class Mount:
     root: Path
     device: str = ""
     options: str = ""
+    kind: str = ""
+    source: str = ""
 
 
 @dataclass(frozen=True)
@@ -51,11 +58,12 @@ class Position:
 
 def table() -> list[Mount]:
     """This process's mounts, in the order of mounting. No disk is touched."""
-    rows = (line.split(b" ") for line in TABLE.read_bytes().splitlines())
-    return [
-        Mount(_unescape(row[4]), _unescape(row[3]), row[2].decode(), row[5].decode())
-        for row in rows
-    ]
+    found = []
+    for line in TABLE.read_bytes().splitlines():
+        row = [_unescape(field) for field in line.split(b" ")]
+        kind, source = row[row.index("-", 6) + 1 :][:2]
+        found.append(Mount(Path(row[4]), Path(row[3]), row[2], row[5], kind, source))
+    return found
 
 
 def mount_of(path: Path, mounts: list[Mount]) -> Mount:
@@ -81,5 +89,31 @@ def is_on_empty_disk(path: Path, before: Position | None) -> bool:
     return True
 
 
-def _unescape(field: bytes) -> Path:
-    return Path(os.fsdecode(re.sub(rb"\\([0-7]{3})", lambda m: bytes([int(m[1], 8)]), field)))
+def file_system_id(path: Path) -> str:
+    """Identifies the file system mounted at or above the path, across reboots; empty if unknown.
+
+    Each mounted btrfs subvolume and each ZFS dataset has its own. The path must be responsive.
+    """
+    mount = mount_of(Path(os.path.realpath(path)), table())
+    if mount.kind in _NETWORK:
+        return mount.source
+    try:
+        if mount.kind == "xfs":
+            return _xfs_uuid(mount.point)
+        number = os.statvfs(mount.point).f_fsid if mount.kind in _STABLE_FSID else 0
+    except OSError:
+        return ""
+    return f"{number:016x}" if number else ""
+
+
+def _xfs_uuid(point: Path) -> str:
+    descriptor = os.open(point, os.O_RDONLY)
+    try:
+        geometry = fcntl.ioctl(descriptor, _XFS_IOC_FSGEOMETRY_V1, bytes(_XFS_GEOMETRY_BYTES))
+    finally:
+        os.close(descriptor)
+    return geometry[_XFS_UUID].hex()
+
+
+def _unescape(field: bytes) -> str:
+    return os.fsdecode(re.sub(rb"\\([0-7]{3})", lambda m: bytes([int(m[1], 8)]), field))
