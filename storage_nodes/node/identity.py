@@ -14,6 +14,7 @@ from uuid import UUID, uuid4
 
 from objstore_core.base import clock
 from storage_nodes.node.disk import CWD, Disk, OwnedFd
+from storage_nodes.volumes import scratch
 
 IDENTITY = "objstore.json"
 FORMAT = "objstore drive"
@@ -50,7 +51,7 @@ def format_drive(path: Path, cluster: UUID, *, disk: Disk | None = None) -> Iden
     root = OwnedFd(disk.open_folder(str(path), root=CWD))
     if _exists(root.fd):
         return read_identity(root.fd, cluster)
-    strangers = [name for name in os.listdir(root.fd) if name not in ("lost+found", _DRAFT)]
+    strangers = sorted(scratch.entries(root.fd) - {_DRAFT})
     if strangers:
         raise DriveRefused(f"{path} is not empty ({strangers[0]!r}); it was not formatted.")
     identity = Identity(cluster=cluster, drive=uuid4())
