@@ -10,6 +10,7 @@ from objstore_api.s3 import edge
 from objstore_api.s3.minio import routes as minio_routes
 from objstore_api.s3.minio.health import Health
 from objstore_api.s3.wire import Call, Reply
+from objstore_core.base import readiness_codes
 
 PATHS = frozenset({b"/health", b"/ready", *minio_routes.HEALTH})
 _NOT_OF_PROBES = frozenset({b"authorization", edge.HEADER.encode()})
@@ -38,8 +39,10 @@ class Probes:
         status, text = 200, b"OK"
         headers = [(b"content-type", b"text/plain"), (b"cache-control", b"no-store")]
         if call.raw_path == b"/ready":
-            problems = await self._readiness.problems()
-            status, text = (503, "; ".join(problems).encode()) if problems else (200, b"READY")
+            text = b"READY"
+            if not_ready := await self._readiness.check():
+                status, text = 503, not_ready.text.encode()
+                headers.append((readiness_codes.HEADER.encode(), not_ready.code.encode()))
             if warning := self._readiness.warning:
                 headers.append((b"x-objstore-warning", warning.encode()))
         elif self._minio is not None and call.raw_path in minio_routes.HEALTH:

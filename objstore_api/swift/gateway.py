@@ -22,7 +22,7 @@ from objects.values.conditions import http_date
 from objstore_api.swift import cors, routing, temp_urls
 from objstore_api.swift.request import Request
 from objstore_api.swift.response import HTML, Response, Stream, error_response, message_of
-from objstore_core.base import clock
+from objstore_core.base import clock, readiness_codes
 from objstore_core.base.config import Config
 from objstore_core.base.errors import (
     BadRequest,
@@ -141,9 +141,11 @@ class Gateway:
         return await denials.audited(self._store, context, bucket, error, request.key or None)
 
     async def _probe(self, request: Request) -> Response:
-        problems = await self.readiness.problems() if request.raw_path == b"/ready" else []
         headers = {"content-type": "text/plain", "cache-control": "no-store"}
-        return Response(503 if problems else 200, headers, ("; ".join(problems) or "OK").encode())
+        if request.raw_path == b"/ready" and (not_ready := await self.readiness.check()):
+            headers[readiness_codes.HEADER] = not_ready.code
+            return Response(503, headers, not_ready.text.encode())
+        return Response(200, headers, b"OK")
 
     async def _send(
         self, request: Request, response: Response, receive: Receive, send: Send

@@ -9,6 +9,7 @@ from contextlib import closing, suppress
 from http.client import HTTPConnection, HTTPException, HTTPSConnection
 
 from objstore_core.base.config import Config
+from objstore_core.base.readiness_codes import HEADER, NotReady, ReadinessCode
 from objstore_site.running import reachable
 
 ROLES = (
@@ -49,13 +50,25 @@ def is_running(config: Config, role: str) -> bool:
 
 def probe_gateway(config: Config, timeout_s: float) -> tuple[int, str]:
     """The status and body of the gateway's `/ready`, or 503 if it is unreachable."""
+    status, body, _ = _request_ready(config, timeout_s)
+    return status, body
+
+
+def check_gateway(config: Config, timeout_s: float) -> NotReady | None:
+    """Why this host's gateway is not ready; None if it is."""
+    status, body, code = _request_ready(config, timeout_s)
+    return None if status == 200 else NotReady(code, body.strip())
+
+
+def _request_ready(config: Config, timeout_s: float) -> tuple[int, str, ReadinessCode]:
     try:
         with closing(_connection(config, timeout_s)) as connection:
             connection.request("GET", "/ready")
             response = connection.getresponse()
-            return response.status, response.read(1000).decode(errors="replace")
+            body = response.read(1000).decode(errors="replace")
+            return response.status, body, ReadinessCode(response.getheader(HEADER, ""))
     except (OSError, HTTPException) as error:
-        return 503, f"The gateway is unreachable: {error}\n"
+        return 503, f"The gateway is unreachable: {error}\n", ReadinessCode.GATEWAY_UNREACHABLE
 
 
 def _connection(config: Config, timeout_s: float) -> HTTPConnection:

@@ -13,6 +13,7 @@ from objects.services.reports import availability
 from objstore_core.base import notices
 from objstore_core.base.config import Config
 from objstore_core.base.errors import ConfigurationError, StoreError
+from objstore_core.base.readiness_codes import ReadinessCode
 from objstore_features.backup import status as backup_status
 from objstore_site import locks
 from objstore_site.processes import listeners, readiness, safety
@@ -85,11 +86,9 @@ def _add_endpoints(report: Report, config: Config) -> None:
         report.problems.append(Problem(State.WARNING, text, "Restart it with this release."))
         return
     report.s3_url = gateway.url
-    status, reason = readiness.probe_gateway(listeners.as_started(config), _TIMEOUT_S)
-    # S3 works without Redis, which has its own check.
-    if status != 200 and reason.strip() != "Redis is unreachable":
-        text = f"The S3 gateway is not ready: {'; '.join(reason.strip().splitlines())}."
-        fix = _MORE_DRIVES if " active, " in reason else _DOCTOR
+    if not_ready := readiness.check_gateway(listeners.as_started(config), _TIMEOUT_S):
+        text = f"The S3 gateway is not ready: {'; '.join(not_ready.text.splitlines())}."
+        fix = _MORE_DRIVES if not_ready.code is ReadinessCode.TOO_FEW_DRIVES else _DOCTOR
         report.problems.append(Problem(State.UNAVAILABLE, text, fix))
 
 

@@ -17,6 +17,7 @@ from redis.exceptions import RedisError
 from objects.store import Store
 from objstore_core.base import namespace
 from objstore_core.base.errors import ConfigurationError, OutdatedDatabase, StoreError
+from objstore_core.base.readiness_codes import NotReady, ReadinessCode
 from objstore_core.base.settings.redis_url import RedisAddress
 from objstore_core.base.wording import counted
 from objstore_core.tenants.keyring import keyring
@@ -42,7 +43,7 @@ class Readiness:
         self._store = store
         address = RedisAddress.parse(redis_url) if redis_url else None
         self._redis = address.async_client(timeout_s=answer_within_s) if address else None
-        self._problems: list[str] = []
+        self._not_ready: NotReady | None = None
         self._asked_at = float("-inf")
         self._remember_s = min(_REMEMBER_S, _REMEMBER_AT_START_S)
         self._lock = asyncio.Lock()
@@ -52,23 +53,28 @@ class Readiness:
 
     async def problems(self) -> list[str]:
         """Why this gateway cannot serve; empty when it can."""
+        found = await self.check()
+        return [found.text] if found else []
+
+    async def check(self) -> NotReady | None:
+        """Why this gateway cannot serve, with a code; None when it can."""
         if self.is_being_replaced:
-            return ["writes keep failing in this worker; it is being replaced"]
+            text = "writes keep failing in this worker; it is being replaced"
+            return NotReady(ReadinessCode.BEING_REPLACED, text)
         if namespace.shared is not None and namespace.shared.is_isolated:
-            return [namespace.ISOLATED]
+            return NotReady(ReadinessCode.ISOLATED, namespace.ISOLATED)
         async with self._lock:
             if monotonic() - self._asked_at >= self._remember_s:
                 if self._ping is None or self._ping.done():
                     self._ping = asyncio.create_task(self._check_redis())
                     await asyncio.wait([self._ping], timeout=_REDIS_WAIT_S)
-                problem = await self.storage_problem()
-                self._problems = [problem] if problem else []
+                self._not_ready = await self._check_storage()
                 self._asked_at = monotonic()
-                if not self._problems:
+                if self._not_ready is None:
                     self._remember_s = _REMEMBER_S
         if namespace.shared is not None and namespace.shared.is_catching_up:
-            return self._problems or [namespace.CATCHING_UP]
-        return self._problems
+            return self._not_ready or NotReady(ReadinessCode.CATCHING_UP, namespace.CATCHING_UP)
+        return self._not_ready
 
     async def close(self) -> None:
         if self._ping is not None:
@@ -79,8 +85,12 @@ class Readiness:
 
     async def storage_problem(self) -> str:
         """What keeps this process from the database, the secrets or enough drives; or nothing."""
+        found = await self._check_storage()
+        return found.text if found else ""
+
+    async def _check_storage(self) -> NotReady | None:
         if self._store.segments.is_database_outdated:
-            return OutdatedDatabase().message
+            return NotReady(ReadinessCode.DATABASE_OUTDATED, OutdatedDatabase().message)
         try:
             async with asyncio.timeout(self._answer_within_s):
                 default = policy(await self._store.ask(default_policy.current))
@@ -88,15 +98,17 @@ class Readiness:
                 await self._store.ask(keyring().verify)
                 needed = default.copies_fast
         except ConfigurationError:
-            return "the master key is missing or wrong"
+            return NotReady(ReadinessCode.MASTER_KEY, "the master key is missing or wrong")
         except (StoreError, psycopg.Error, TimeoutError):
-            return "the database is unreachable"
+            return NotReady(ReadinessCode.DATABASE_UNREACHABLE, "the database is unreachable")
         if drives < needed:
-            return f"{counted(drives, 'drive')} active, {needed} needed"
+            text = f"{counted(drives, 'drive')} active, {needed} needed"
+            return NotReady(ReadinessCode.TOO_FEW_DRIVES, text)
         reachable = await self._store.segments.count_reachable(needed, default.group)
         if reachable < needed:
-            return f"{counted(reachable, 'drive')} reachable from this gateway, {needed} needed"
-        return ""
+            text = f"{counted(reachable, 'drive')} reachable from this gateway, {needed} needed"
+            return NotReady(ReadinessCode.TOO_FEW_DRIVES, text)
+        return None
 
     async def _check_redis(self) -> None:
         if self._redis is None:
