@@ -1,9 +1,9 @@
-"""Import paths of earlier releases, as aliases of today's modules.
+"""Import paths and names of earlier releases, as aliases of today's.
 
 An old path gives the same module object as the new one, and `python -m` runs it. A user's own
 package or module of the same name always wins.
 
-`objstore_aliases.pth` installs the finder when Python starts, and importing `objstore_core` does so
+`objstore_aliases.pth` installs the finder when Python starts, and importing any package does so
 where that file is not read. Every interpreter of the environment therefore loads this module, which
 is why it stands outside the packages and imports only what Python has loaded by then.
 """
@@ -15,14 +15,16 @@ import sys
 
 TYPE_CHECKING = False
 if TYPE_CHECKING:
-    from collections.abc import Sequence
+    from collections.abc import Callable, Iterator, Sequence
     from importlib.machinery import ModuleSpec
     from types import CodeType, ModuleType
+    from typing import Any
 
 # `OLD -> NEW` renames a module, or a package with all that is in it. `OLD -> NEW: a b` moves the
 # modules a and b from one package to another. Within OLD, a renamed package has its new name.
 _TABLE = """
 # Paths of 0.5.0
+objstore_core.base.compat -> objstore_compat.forwarding
 objstore_site.console -> objstore_site.processes: admin_app
 objstore_site.hosts -> objstore_site.home: membership remembered
 objstore_site.hosts -> objstore_site.system: findings network
@@ -173,17 +175,95 @@ workers -> workers.runtime: beat context dispatcher gauges pacing registry renew
 workers.journal_rows -> storage_nodes.journal.queries
 """  # noqa: E501
 
+# `MODULE -> TARGET: a B.c` forwards the name a to TARGET, and gives the class B a method c that
+# calls TARGET's function c. Both paths are today's. TARGET is imported at the first use.
+_NAMES_TABLE = """
+buckets.admin -> objstore_api.dashboard.admin_site.tiers: StorageClassAdmin
+objects.access.request -> objects.values.client: ClientInfo
+objects.ingest.intake -> objstore_compat.intake: Budget
+objects.ingest.intake -> objstore_compat.intake: Intake.give_back
+objects.recent -> objstore_compat.constants: TURN_S
+objects.services.buckets -> objects.engine.bucket_changes: changing
+objects.services.copy -> objects.engine.copying: MAX_COPY_BYTES PlannedCopy
+objects.services.listings.listing -> objects.engine.paging: Bounds ObjectRow VersionRow after_prefix bounds holdable
+objects.services.listings.listing -> objects.engine.paging: within_key
+objects.services.multipart_uploads.multipart -> objects.engine.parts: ABORTING
+objects.services.versions.read -> objects.engine.reading: WHOLE open_stored open_version read_located read_whole
+objects.services.versions.read -> objects.engine.reading: require_readable
+objects.services.versions.write -> objects.engine.writing: COMMITTED commit_taken described lock_of_new policy_of_new
+objects.services.versions.write -> objects.engine.writing: take_stream take_version tiering_of_new
+objects.tiers.remote -> objects.tiers.backends.opening: BACKENDS
+objstore_api.dashboard.pages.buckets.policy -> objstore_api.dashboard.pages.policy_tools: ExplainForm
+objstore_api.dashboard.pages.buckets.policy -> objstore_api.dashboard.policy_builder: examples
+objstore_api.dashboard.pages.buckets.protection -> objstore_api.dashboard.pages.buckets.object_lock: LockObjectView
+objstore_api.dashboard.pages.buckets.selection -> objstore_api.dashboard.pages.buckets.copying: CopyView DestinationForm
+objstore_api.dashboard.pages.buckets.selection -> objstore_api.dashboard.pages.buckets.deleting: DeleteView
+objstore_api.dashboard.pages.buckets.selection -> objstore_api.dashboard.pages.buckets.deleting: DeleteVersionsView
+objstore_api.s3.auth.gate -> objstore_api.s3.auth.judgement: Looks
+objstore_api.s3.auth.judgement -> objects.access.authorization: check_standing
+objstore_api.s3.handlers.drafts -> objects.values.validation: MAX_METADATA_BYTES
+objstore_api.s3.operations -> objstore_compat.constants: Body
+objstore_api.s3.query.iam -> objstore_api.s3.query.iam_absent: list_instance_profiles_for_role
+objstore_api.s3.request.body -> objstore_core.base.io.incoming: Receive Watch drain gathered
+objstore_api.s3.shapes.acl -> buckets.configuration.acl: ALL_USERS AUTHENTICATED_USERS LOG_DELIVERY MAX_GRANTS
+objstore_api.s3.shapes.buckets -> buckets.configuration.access: ENFORCED
+objstore_api.s3.shapes.tagging -> objstore_compat.constants: BUCKET_TAGS KEY_LENGTH OBJECT_TAGS VALUE_LENGTH
+objstore_api.s3.shapes.tagging -> objects.values.validation: parse_tagging_header
+objstore_api.s3.website.compression -> objects.values.content_coding: MIN_BYTES
+objstore_core.base.config -> objstore_core.base.settings.sources: Setting
+objstore_core.base.errors -> objstore_compat.errors: AllAccessDisabled IllegalLocationConstraintException
+objstore_core.base.errors -> objstore_compat.errors: InvalidSecurity MaxMessageLengthExceeded MissingRequestBodyError
+objstore_core.base.errors -> objstore_compat.errors: PermanentRedirect
+objstore_core.base.hashing.md5 -> objstore_compat.md5: Md5.blocks
+objstore_core.base.hashing.md5_kernel -> objstore_compat.md5_kernel: BYTE
+objstore_core.jobs.admin -> storage_nodes.journal.admin: ChangeAdmin KindFilter
+objstore_core.tenants.access -> objects.access.evaluator: ROOT SUSPENDED
+objstore_core.tenants.access -> objstore_core.tenants.policy.statements: Decision NOT_ALLOWED
+objstore_features.backup.schedule -> objstore_compat.constants: RETRY_S MAX_RETRY_S
+objstore_features.events.delivery -> objstore_features.events.dispatch: BATCH
+objstore_features.namespace.mirror.sender -> objstore_features.namespace.mirror.comparison: SCAN_PAGE
+objstore_features.namespace.mirror.sender -> objstore_features.namespace.mirror.comparison: Sender.steps
+objstore_features.namespace.transport.connection -> objstore_compat.connection: Connection.data_received
+objstore_features.replication.peers.remotes -> objstore_compat.constants: IDLE_S
+objstore_features.replication.targets.base -> objstore_features.replication.errors: Unavailable
+objstore_site.console.web -> objstore_site.console.application: BODY_BYTES
+objstore_site.failover.guards -> objstore_site.failover.released_guards: Fence Recloner
+objstore_site.processes.safety -> objstore_site.processes.connections: JOURNAL_WORKERS ORM_CONNECTIONS OTHER_CONNECTIONS
+objstore_site.processes.safety -> objstore_site.processes.connections: WORKER_CONNECTIONS
+storage_nodes.cluster -> objstore_compat.renamed: drive_by
+storage_nodes.cluster -> storage_nodes.cluster.status: drive_line
+storage_nodes.cluster.status -> objstore_compat.renamed: drive_by
+storage_nodes.journal.queries -> objstore_compat.renamed: lag_s
+storage_nodes.journal.rebuild.tables -> objstore_compat.constants: OF_KEYS OF_ROWS
+workers.handlers.integrity.anti_entropy -> objstore_compat.constants: PAGE
+workers.handlers.notifications.deliver -> objstore_features.events.dispatch: OUTAGE_WAIT_S
+workers.runtime.beat -> objstore_compat.constants: QUEUE
+"""  # noqa: E501
 
-def _read_table() -> dict[str, str]:
-    moved: dict[str, str] = {}
-    for line in _TABLE.splitlines():
+
+def _rows(table: str) -> Iterator[tuple[str, str, list[str]]]:
+    for line in table.splitlines():
         if line and not line.startswith("#"):
-            old, _, new, *modules = line.replace(":", "").split()
-            moved |= {f"{old}.{one}": f"{new}.{one}" for one in modules} or {old: new}
+            old, _, new, *members = line.replace(":", "").split()
+            yield old, new, members
+
+
+def _read_moved() -> dict[str, str]:
+    moved: dict[str, str] = {}
+    for old, new, modules in _rows(_TABLE):
+        moved |= {f"{old}.{one}": f"{new}.{one}" for one in modules} or {old: new}
     return moved
 
 
-MOVED = _read_table()
+def _read_forwarded() -> dict[str, dict[str, str]]:
+    forwarded: dict[str, dict[str, str]] = {}
+    for module, target, names in _rows(_NAMES_TABLE):
+        forwarded.setdefault(module, {}).update(dict.fromkeys(names, target))
+    return forwarded
+
+
+MOVED = _read_moved()
+FORWARDED = _read_forwarded()
 _MOVED_TO = tuple(f"{name}." for name in set(MOVED.values()))
 
 
@@ -201,7 +281,7 @@ class _AliasFinder:
             return _alias_spec(name, MOVED.get(new_name, new_name))
         if name in MOVED and not cls._is_taken(name, path):
             return _alias_spec(name, MOVED[name])
-        return None
+        return _forwarding_spec(name, path) if name in FORWARDED else None
 
     @classmethod
     def _is_taken(cls, name: str, path: Sequence[str] | None) -> bool:
@@ -251,11 +331,60 @@ def _alias_spec(name: str, new_name: str) -> ModuleSpec | None:
     return spec
 
 
+def _forwarding_spec(name: str, path: Sequence[str] | None) -> ModuleSpec | None:
+    """Return the module's ordinary spec, with a loader that also adds the forwarded names.
+
+    Return None for a module of a user's package, or of a release that forwards its names itself.
+    """
+    root = getattr(sys.modules.get("objstore_core"), "FORWARDING_ROOT", None)
+    if root is None or not path:
+        return None
+    from importlib.machinery import PathFinder  # noqa: PLC0415
+
+    folder = os.path.join(root, *name.split(".")[:-1])
+    if folder not in path and os.path.realpath(folder) not in map(os.path.realpath, path):
+        return None
+    spec = PathFinder.find_spec(name, path)
+    if spec is None or spec.loader is None:
+        return None
+    execute = spec.loader.exec_module
+
+    def exec_module(module: ModuleType) -> None:
+        execute(module)
+        _add_names(module, FORWARDED[name])
+
+    # Each file has its own loader. Tracebacks and `python -m` need its other methods.
+    spec.loader.exec_module = exec_module  # type: ignore[method-assign]
+    return spec
+
+
+def _add_names(module: ModuleType, targets: dict[str, str]) -> None:
+    def missing_attribute(name: str) -> Any:
+        if name not in targets:
+            raise AttributeError(f"module {module.__name__!r} has no attribute {name!r}")
+        return _load(targets[name], name)
+
+    for name, target in targets.items():
+        class_name, _, method = name.rpartition(".")
+        if not class_name:
+            vars(module).setdefault("__getattr__", missing_attribute)
+        elif (owner := vars(module).get(class_name)) and method not in vars(owner):
+            setattr(owner, method, _lazy_function(target, method))
+
+
+def _lazy_function(module: str, name: str) -> Callable[..., Any]:
+    return lambda *args, **kwargs: _load(module, name)(*args, **kwargs)
+
+
+def _load(module: str, name: str) -> Any:
+    return getattr(__import__(module, fromlist=[name]), name)
+
+
 def _holds_source(folder: str) -> bool:
     return any(name.endswith(".py") for _, _, names in os.walk(folder) for name in names)
 
 
 def install() -> None:
-    """Make the old paths importable in this process."""
+    """Make the old paths and names importable in this process."""
     if _AliasFinder not in sys.meta_path:
         sys.meta_path.insert(0, _AliasFinder)

@@ -7,7 +7,6 @@ from __future__ import annotations
 from django.contrib import admin
 
 from buckets.models import AccessLevel, AccountMetadata, Bucket, BucketDocument, TempUrlKey
-from objstore_core.base.compat import released_name
 from objstore_core.django_helpers.admin_base import ReadOnlyAdmin
 from storage_nodes.admin import PolicyFilter
 
@@ -75,8 +74,3 @@ class AccessLevelAdmin(ReadOnlyAdmin):
     list_display = ("name", "days", "storage_policy", "drive_group", "tier")
     search_fields = ("name",)
     ordering = ("name",)
-
-
-def __getattr__(name: str) -> object:
-    locations = {"objstore_api.dashboard.admin_site.tiers": ["StorageClassAdmin"]}
-    return released_name(__name__, name, locations)

@@ -13,7 +13,6 @@ from __future__ import annotations
 import asyncio
 from uuid import UUID
 
-from objstore_core.base.compat import released_name
 from objstore_core.base.io.streams import SMALL
 from objstore_core.base.observability import metrics
 
@@ -76,7 +75,3 @@ class Recent:
         self._before, self._now = self._now, {}
         self._before_bytes, self._bytes = self._bytes, 0
         metrics.cache_size.set(self._before_bytes, _KIND)
-
-
-def __getattr__(name: str) -> object:
-    return released_name(__name__, name, {"objstore_compat.constants": ["TURN_S"]})

@@ -13,7 +13,6 @@ from objects.access.parameters import NO_PARAMETERS, VALUES, Parameters
 from objects.metadata.found import VersionView
 from objects.values.client import Client
 from objstore_core.base import clock
-from objstore_core.base.compat import released_name
 from objstore_core.base.config import config
 from objstore_core.tenants.policy import purposes
 from objstore_core.tenants.policy.parser import ARN_PREFIX
@@ -116,7 +115,3 @@ _KEYS: dict[str, Callable[[AccessRequest], str | None]] = {
     "s3:x-amz-content-sha256": lambda r: r.client.payload_hash,
     purposes.KEY: lambda r: r.parameters.purpose,
 }
-
-
-def __getattr__(name: str) -> object:
-    return released_name(__name__, name, {"objects.values.client": ["ClientInfo"]})

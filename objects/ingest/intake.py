@@ -28,7 +28,6 @@ from objects.segments import Payload, Segments, Stored
 from objects.values.chunks import Encryptor
 from objects.values.draft import Draft
 from objstore_core.base import failpoints
-from objstore_core.base.compat import released_function, released_name
 from objstore_core.base.errors import (
     MissingContentLength,
     NotEnoughDrives,
@@ -194,8 +193,6 @@ class Intake:
         taken.stored = stored
         return taken
 
-    give_back = released_function("objstore_compat.intake", "give_back")
-
 
 async def _verify_during(
     write: Callable[[], Awaitable[T]], verify: Coroutine[None, None, _Digests]
@@ -296,7 +293,3 @@ class Taken:
     def _settle(self) -> None:
         for one in self.stored:
             one.settle()
-
-
-def __getattr__(name: str) -> object:
-    return released_name(__name__, name, {"objstore_compat.intake": ["Budget"]})

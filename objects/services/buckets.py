@@ -40,7 +40,6 @@ from objects.metadata.found import Found
 from objects.services.large_objects import existing
 from objects.store import Store
 from objstore_core.base import namespace
-from objstore_core.base.compat import released_name
 from objstore_core.base.config import config
 from objstore_core.base.errors import (
     AccessDenied,
@@ -377,7 +376,3 @@ def _parameters(document: Document) -> Parameters:
     if isinstance(document, OwnershipControls):
         return Parameters(ownership=document.ownership)
     return NO_PARAMETERS
-
-
-def __getattr__(name: str) -> object:
-    return released_name(__name__, name, {"objects.engine.bucket_changes": ["changing"]})

@@ -24,7 +24,6 @@ from objects.store import Store
 from objects.values import swift_headers
 from objects.values.conditions import judge_source
 from objects.values.draft import Draft, Written
-from objstore_core.base.compat import released_name
 from objstore_core.base.errors import InvalidRange, InvalidRequest, StoreError
 from objstore_core.base.ranges import ByteRange
 
@@ -265,8 +264,3 @@ def _shown_version(found: Found, assembled: LargeObject | RemoteObject | None) -
         return assembled.shown_version
     bucket, version = found.bucket, found.version
     return version.wire_id if bucket and version and bucket.versioning else None
-
-
-def __getattr__(name: str) -> object:
-    locations = {"objects.engine.copying": ["MAX_COPY_BYTES", "PlannedCopy"]}
-    return released_name(__name__, name, locations)

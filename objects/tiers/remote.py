@@ -17,7 +17,6 @@ from django.core.files.storage import Storage
 
 from buckets.models import StorageClass
 from objects.tiers.backends.opening import open_storage
-from objstore_core.base.compat import released_name
 from objstore_core.base.errors import TierUnavailable
 from objstore_core.base.io import deadline
 from objstore_core.base.names import new_id
@@ -242,7 +241,3 @@ def _delete(storage: Storage, name: str) -> None:
             raise
     if storage.exists(name):
         raise OSError(f"{name} is still there after it was deleted")
-
-
-def __getattr__(name: str) -> object:
-    return released_name(__name__, name, {"objects.tiers.backends.opening": ["BACKENDS"]})

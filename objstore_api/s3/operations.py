@@ -46,7 +46,6 @@ from objstore_api.s3.handlers import (
 from objstore_api.s3.minio import listen
 from objstore_api.s3.request.unsupported_headers import refusing_unsupported
 from objstore_api.s3.wire import BodyKind, Handler, Level, Operation
-from objstore_core.base.compat import released_name
 
 
 def is_implemented(operation: Operation) -> bool:
@@ -243,7 +242,3 @@ _OBJECT: tuple[Iterable[Operation], ...] = (
 TABLE: tuple[Operation, ...] = tuple(
     row for rows in (*_SERVICE, *_CONTROL, *_BUCKET, *_OBJECT) for row in rows
 )
-
-
-def __getattr__(name: str) -> object:
-    return released_name(__name__, name, {"objstore_compat.constants": ["Body"]})

@@ -12,7 +12,6 @@ from dataclasses import replace
 from operator import attrgetter
 from pathlib import Path
 
-from objstore_core.base.compat import released_name
 from objstore_core.base.settings.schema import SECTIONS, Config, parse_config, settings, variable
 from objstore_core.base.settings.sections import (
     NEVER,
@@ -187,7 +186,3 @@ def override(new: Config | None = None, /, **sections: Mapping[str, object]) -> 
         yield _current
     finally:
         _current = before
-
-
-def __getattr__(name: str) -> object:
-    return released_name(__name__, name, {"objstore_core.base.settings.sources": ["Setting"]})

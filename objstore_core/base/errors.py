@@ -13,8 +13,6 @@ from __future__ import annotations
 
 from typing import ClassVar
 
-from objstore_core.base.compat import released_name
-
 
 class StoreError(Exception):
     """The base of all errors that have a meaning for somebody outside."""
@@ -78,14 +76,6 @@ def element(name: str) -> str:
     if name[0].isupper():
         return name.replace("_", "-")
     return ELEMENTS.get(name) or "".join(word.capitalize() for word in name.split("_"))
-
-
-def __getattr__(name: str) -> object:
-    names = [
-        "AllAccessDisabled", "IllegalLocationConstraintException", "InvalidSecurity",
-        "MaxMessageLengthExceeded", "MissingRequestBodyError", "PermanentRedirect",
-    ]  # fmt: skip
-    return released_name(__name__, name, {"objstore_compat.errors": names})
 
 
 # fmt: off

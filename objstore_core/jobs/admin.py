@@ -9,7 +9,6 @@ from django.contrib import admin, messages
 from django.db.models import QuerySet
 from django.http import HttpRequest
 
-from objstore_core.base.compat import released_name
 from objstore_core.django_helpers.admin_base import KeptAdmin, ReadOnlyAdmin, actor
 from objstore_core.django_helpers.admin_lists import KnownValues, LongList
 from objstore_core.jobs import control
@@ -114,8 +113,3 @@ class DatabaseDiskAdmin(ReadOnlyAdmin):
 class ClockStateAdmin(ReadOnlyAdmin):
     list_display = ("seen", "jumps")
     ordering = ("id",)
-
-
-def __getattr__(name: str) -> object:
-    locations = {"storage_nodes.journal.admin": ["ChangeAdmin", "KindFilter"]}
-    return released_name(__name__, name, locations)

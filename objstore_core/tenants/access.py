@@ -5,7 +5,6 @@ from __future__ import annotations
 from collections.abc import Sequence
 from typing import Any
 
-from objstore_core.base.compat import released_name
 from objstore_core.base.errors import MalformedPolicyDocument
 from objstore_core.tenants.policy.parser import VERSIONS
 
@@ -47,11 +46,3 @@ def grant(words: Sequence[str]) -> dict[str, Any]:
         "Version": VERSIONS[0],
         "Statement": [{"Effect": "Allow", "Action": actions, "Resource": "*"}],
     }
-
-
-def __getattr__(name: str) -> object:
-    locations = {
-        "objects.access.evaluator": ["ROOT", "SUSPENDED"],
-        "objstore_core.tenants.policy.statements": ["Decision", "NOT_ALLOWED"],
-    }
-    return released_name(__name__, name, locations)

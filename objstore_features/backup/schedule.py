@@ -4,7 +4,6 @@ from __future__ import annotations
 
 import logging
 
-from objstore_core.base.compat import released_name
 from objstore_core.base.errors import BackupUnavailable, StoreError
 from objstore_core.django_helpers import statements
 from objstore_features.backup import base_backup, chain_test, maintenance
@@ -57,7 +56,3 @@ def _maintain(state: BackupState, check: Check) -> bool:
                 else:
                     Backup.objects.all().delete()
         return is_held
-
-
-def __getattr__(name: str) -> object:
-    return released_name(__name__, name, {"objstore_compat.constants": ["RETRY_S", "MAX_RETRY_S"]})

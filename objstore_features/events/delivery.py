@@ -10,7 +10,6 @@ from django.db.models import Count, Exists, Min, OuterRef, Q, QuerySet
 from django.db.models.functions import Now
 
 from objstore_core.base import backoff, clock
-from objstore_core.base.compat import released_name
 from objstore_core.base.config import config
 from objstore_core.base.observability import metrics
 from objstore_core.jobs import trusted_clock
@@ -143,7 +142,3 @@ def _older(age_s: float, *, dead: bool) -> QuerySet[Delivery]:
     age_s += trusted_clock.doubt_s()
     old = Delivery.objects.filter(dead=dead, since__lt=Now() - timedelta(seconds=age_s))
     return Delivery.objects.filter(pk__in=old.order_by("since").values("pk")[:_PRUNE_ROWS])
-
-
-def __getattr__(name: str) -> object:
-    return released_name(__name__, name, {"objstore_features.events.dispatch": ["BATCH"]})

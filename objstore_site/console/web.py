@@ -20,7 +20,6 @@ from uvicorn.protocols.http.h11_impl import H11Protocol
 
 from objstore_api.s3.http import unsent
 from objstore_core.base import activation, namespace
-from objstore_core.base.compat import released_name
 from objstore_core.base.config import Config
 from objstore_core.base.errors import StoreError
 from objstore_core.base.io import bridge, descriptors
@@ -168,7 +167,3 @@ async def _keep_following(follow_namespace: Callable[[], Awaitable[None]]) -> No
         )
         with suppress(DatabaseError, StoreError):  # requests report the database's outage
             await follow_namespace()
-
-
-def __getattr__(name: str) -> object:
-    return released_name(__name__, name, {"objstore_site.console.application": ["BODY_BYTES"]})

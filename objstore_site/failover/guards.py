@@ -3,7 +3,6 @@
 from __future__ import annotations
 
 import asyncio
-import importlib
 import logging
 from collections.abc import Mapping
 from time import monotonic
@@ -18,13 +17,6 @@ from objstore_site.failover.roster import Host, Roster
 from objstore_site.home.membership import POSTGRES_PORT
 
 log = logging.getLogger("objstore_site.ha.guards")
-
-
-def __getattr__(name: str) -> Any:
-    """`Fence` and `Recloner` have a module of their own, which imports this one."""
-    if name in ("Fence", "Recloner"):
-        return getattr(importlib.import_module("objstore_site.failover.released_guards"), name)
-    raise AttributeError(name)
 
 
 class Patroni:

@@ -12,7 +12,6 @@ import logging
 
 import psycopg
 
-from objstore_core.base.compat import released_name
 from objstore_core.base.config import Config
 from objstore_core.base.db import conninfo
 from objstore_core.base.db.standbys import STANDBYS, Standbys
@@ -150,8 +149,3 @@ def _problems(found: dict[str, str], needed: int) -> list[str]:
             f" {found['max_connections']}: raise it, or lower OBJSTORE_S3_WORKERS"
         )
     return problems
-
-
-def __getattr__(name: str) -> object:
-    moved = ["JOURNAL_WORKERS", "ORM_CONNECTIONS", "OTHER_CONNECTIONS", "WORKER_CONNECTIONS"]
-    return released_name(__name__, name, {"objstore_site.processes.connections": moved})

@@ -12,7 +12,6 @@ from typing import Any
 from django.db import connection
 
 from objstore_core.base import clock
-from objstore_core.base.compat import released_name
 from objstore_core.base.config import config
 from objstore_core.base.db.standbys import STANDBYS, Standbys
 from objstore_core.django_helpers import statements
@@ -193,7 +192,3 @@ def _observed() -> dict[str, Any]:
     latest = max((node.last_seen for node in Node.objects.all() if node.last_seen), default=None)
     fresh = latest is not None and abs(clock.now() - latest) < timedelta(seconds=_STALE_AFTER_S)
     return {"last_seen": latest, "fresh": fresh}
-
-
-def __getattr__(name: str) -> object:
-    return released_name(__name__, name, {"objstore_compat.renamed": ["drive_by"]})

@@ -16,7 +16,6 @@ import psycopg
 from django.db import connection, transaction
 from psycopg import sql
 
-from objstore_core.base.compat import released_name
 from objstore_core.base.config import config
 from objstore_core.base.db import conninfo
 from objstore_core.django_helpers import statements
@@ -283,7 +282,3 @@ class Snapshot:
 
     def close(self) -> None:
         self._connection.close()
-
-
-def __getattr__(name: str) -> object:
-    return released_name(__name__, name, {"objstore_compat.renamed": ["lag_s"]})

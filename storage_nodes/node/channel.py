@@ -8,6 +8,7 @@ import os
 import socket
 import struct
 from contextlib import suppress
+from importlib import import_module
 from typing import Any
 from uuid import UUID
 
@@ -16,7 +17,6 @@ import orjson
 from aiohttp import web
 
 from objstore_core.base import clock
-from objstore_core.base.compat import released_function
 from objstore_core.base.errors import InvalidArgument, NodeUnreachable, StoreError
 from objstore_core.base.io.keepalive import probe_when_idle
 from objstore_core.base.io.malloc import page_aligned, unfilled
@@ -81,7 +81,7 @@ class ChannelServer:
     ) -> None:
         """The last arguments are `drive_id` and `files`, or `find_file` as in release 0.3.0."""
         if len(args) + len(kwargs) == 1:
-            adapt = released_function("objstore_compat.channel", "CallbackFiles")
+            adapt = import_module("objstore_compat.channel").CallbackFiles
             args, kwargs = (slot.uuid, adapt(*args, **kwargs)), {}
         self._socket, self._slot, self._secret = connection, slot, secret
         self._set_files(*args, **kwargs)

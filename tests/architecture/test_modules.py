@@ -31,9 +31,8 @@ def test_package_files_hold_a_docstring_only() -> None:
     packages = [name for name in ALL if name.endswith("__init__.py")]
     with_code = [name for name in packages if len(_tree(name).body) != 1]
 
-    # One installs the old import paths. The others have entry points, and pin our packages.
-    allowed = ["objstore_core", "objstore_site", "storage_nodes"]
-    allowed.append("storage_nodes/cluster")  # it forwards the names of a released module
+    # They install the aliases of released names. Those with entry points also pin our packages.
+    allowed = sorted(set(PACKAGES) - {"objstore_compat"})
     assert with_code == [f"{name}/__init__.py" for name in allowed]
 
 

@@ -6,6 +6,7 @@ import re
 import shutil
 import subprocess
 import sys
+from importlib import import_module
 
 import pytest
 from django.apps import apps
@@ -112,6 +113,57 @@ def test_an_old_path_does_not_lead_into_a_users_package(python, tmp_path):
 def test_a_module_that_never_existed_is_not_found(python):
     with pytest.raises(AssertionError, match=r"No module named 'core\.nothing'"):
         python("-c", "import core.nothing")
+
+
+def test_every_forwarded_name_leads_to_its_target():
+    for path, targets in objstore_aliases.FORWARDED.items():
+        module = import_module(path)
+        assert module.__name__ == path
+        assert not hasattr(module, "never_released")
+        for name, target in targets.items():
+            owner, _, member = name.rpartition(".")
+            expected = getattr(import_module(target), member)
+            if owner:
+                assert vars(getattr(module, owner))[member].__module__ == "objstore_aliases"
+            else:
+                assert name not in vars(module)
+                assert getattr(module, name) is expected
+
+
+def test_no_module_forwards_names_by_itself():
+    assert [path for path in modules() if "\ndef __getattr__(" in path.read_text()] == []
+
+
+@pytest.mark.parametrize("package", sorted(set(PACKAGES) - {"objstore_compat"}))
+def test_any_package_installs_the_aliases_without_the_start_file(python, package):
+    assert python("-S", "-c", f"import {package}, core; print(core.__name__)").split() == [
+        "objstore_core.base"
+    ]
+
+
+@pytest.mark.parametrize("options", [[], ["-S"]], ids=["start-file", "no-start-file"])
+def test_a_forwarded_name_imports_its_target_at_the_first_use(python, options):
+    code = """
+import sys, objstore_core.base.errors
+print("objstore_compat" in sys.modules)
+from core.errors import PermanentRedirect
+print("objstore_compat" in sys.modules)
+"""
+
+    assert python(*options, "-c", code).split() == ["False", "True"]
+
+
+@pytest.mark.parametrize(
+    "packages", [["objects"], ["objects", "objstore_core"]], ids=["user", "earlier-release"]
+)
+def test_other_code_of_the_same_name_gets_no_forwarded_names(python, tmp_path, packages):
+    for package in packages:
+        write(tmp_path / package / "__init__.py")
+    write(tmp_path / "objects/recent.py")
+    code = "import objstore_core, objects.recent as m; print('__getattr__' in vars(m))"
+
+    assert "objects.recent" in objstore_aliases.FORWARDED
+    assert python("-c", code).split() == ["False"]
 
 
 def test_the_project_imports_only_todays_paths():

@@ -10,7 +10,7 @@ from tests.released_api.declarations import Declaration, Source
 from tests.released_api.release import read_files, shipped_modules
 
 # Add each new release. Keep 0.4.0: it is the last one in which every name is public.
-RELEASES = {"0.4.0": "64b3c7ce"}
+RELEASES = {"0.4.0": "64b3c7ce", "0.5.0": "afb25c72"}
 PAGE = "docs/python-api.md"
 
 

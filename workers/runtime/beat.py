@@ -13,7 +13,6 @@ from typing import Any
 from celery.beat import Scheduler
 from django.db import Error, connection
 
-from objstore_core.base.compat import released_name
 from workers.runtime.slots import FULL_TICK_S, TICK_S, Ticker, queue_due
 
 __all__ = ["FULL_TICK_S", "TICK_S", "RowScheduler", "Ticker", "queue_due"]
@@ -44,7 +43,3 @@ class RowScheduler(Scheduler):
     def close(self) -> None:
         """Nothing is kept that would have to be written down."""
         connection.close()
-
-
-def __getattr__(name: str) -> object:
-    return released_name(__name__, name, {"objstore_compat.constants": ["QUEUE"]})

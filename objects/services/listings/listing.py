@@ -11,7 +11,6 @@ from objects.engine.paging import VersionPage as VersionPage
 from objects.engine.paging import objects_of, versions_of
 from objects.services.large_objects.listed import show_assembled
 from objects.store import Store
-from objstore_core.base.compat import released_name
 
 
 async def list_objects(
@@ -66,10 +65,3 @@ async def list_versions(
         keys = [row[0] for row in page.entries]
         page.restores = await restore_status.of_versions(store, bucket, keys)
     return page
-
-
-def __getattr__(name: str) -> object:
-    names = [
-        "Bounds", "ObjectRow", "VersionRow", "after_prefix", "bounds", "holdable", "within_key",
-    ]  # fmt: skip
-    return released_name(__name__, name, {"objects.engine.paging": names})

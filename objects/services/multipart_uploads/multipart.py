@@ -51,7 +51,6 @@ from objects.values.lock_state import Lock
 from objects.values.staged import STAGED_HEADER
 from objects.values.validation import check_metadata, check_object, check_size
 from objstore_core.base import clock, failpoints
-from objstore_core.base.compat import released_name
 from objstore_core.base.errors import InvalidRequest, NoSuchUpload, SlowDown
 from objstore_core.base.io.streams import Body
 from objstore_core.base.names import new_id
@@ -354,7 +353,3 @@ async def abort(store: Store, who: Requester, bucket: str, key: str, upload_id: 
         store, who, "AbortMultipartUpload", bucket, key, upload_id
     )
     await stored_parts.abort(store, found, key, require_open(upload).upload_id)
-
-
-def __getattr__(name: str) -> object:
-    return released_name(__name__, name, {"objects.engine.parts": ["ABORTING"]})

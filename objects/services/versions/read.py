@@ -24,7 +24,6 @@ from objects.values.envelope import SSE_C
 from objects.values.expiration import HEADER as EXPIRATION
 from objects.values.expiration import expiration
 from objects.values.lock_state import Lock
-from objstore_core.base.compat import released_name
 from objstore_core.base.errors import AccessDenied, NoSuchKey
 from objstore_core.base.ranges import ByteRange
 
@@ -235,10 +234,3 @@ async def find_page(store: Store, who: Requester, bucket: str, key: str) -> Read
     readable = Readable(who, key, existing(found, who, "GetObject", None), NO_PARAMETERS, None)
     await readable.assemble(store)
     return readable
-
-
-def __getattr__(name: str) -> object:
-    names = [
-        "WHOLE", "open_stored", "open_version", "read_located", "read_whole", "require_readable",
-    ]  # fmt: skip
-    return released_name(__name__, name, {"objects.engine.reading": names})

@@ -12,7 +12,6 @@ from objects.engine import writing
 from objects.store import Store
 from objects.values.draft import Draft, Written
 from objects.values.validation import check_object
-from objstore_core.base.compat import released_name
 from objstore_core.base.io.streams import Body
 
 
@@ -35,11 +34,3 @@ async def prepare(
     authorization.require_acl_accepted(found, draft.acl)
     check_object(key, draft)
     return partial(writing.put, store, found, key, draft=draft)
-
-
-def __getattr__(name: str) -> object:
-    names = [
-        "COMMITTED", "commit_taken", "described", "lock_of_new", "policy_of_new", "take_stream",
-        "take_version", "tiering_of_new",
-    ]  # fmt: skip
-    return released_name(__name__, name, {"objects.engine.writing": names})

@@ -28,7 +28,6 @@ from objstore_api.s3.request import hoisted
 from objstore_api.s3.request.target import Hosts
 from objstore_api.s3.wire import Call
 from objstore_core.base import clock
-from objstore_core.base.compat import released_name
 from objstore_core.base.config import S3
 from objstore_core.base.errors import (
     AccessDenied,
@@ -390,7 +389,3 @@ def _verify_v4(
         headers=call.headers,
         payload_hash=payload_hash,
     )
-
-
-def __getattr__(name: str) -> object:
-    return released_name(__name__, name, {"objstore_api.s3.auth.judgement": ["Looks"]})

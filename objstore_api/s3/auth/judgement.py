@@ -13,7 +13,6 @@ from objects.metadata.found import Found, Question
 from objects.services import admission
 from objects.store import Store
 from objstore_api.s3.wire import Call
-from objstore_core.base.compat import released_name
 from objstore_core.base.errors import (
     AccessDenied,
     InvalidAccessKeyId,
@@ -120,7 +119,3 @@ async def reconsider(call: Call, store: Looks, why: StoreError) -> None:
     call.caller = fresh.caller
     if isinstance(call.body, Whole):
         call.body = Whole(call.body.content, call.body.trailer)
-
-
-def __getattr__(name: str) -> object:
-    return released_name(__name__, name, {"objects.access.authorization": ["check_standing"]})

@@ -31,7 +31,6 @@ from objstore_api.s3.minio.refusals import refuse_snowball
 from objstore_api.s3.request.bodies import checksum_claim
 from objstore_api.s3.request.paging import number
 from objstore_api.s3.wire import Call
-from objstore_core.base.compat import released_name
 from objstore_core.base.errors import (
     InvalidArgument,
     OperationNotImplemented,
@@ -258,7 +257,3 @@ def part_draft(call: Call) -> Draft:
         conditions=UNCONDITIONAL,
         encryption=None if key is None else EncryptionRequest(SSE_C, customer_key=key),
     )
-
-
-def __getattr__(name: str) -> object:
-    return released_name(__name__, name, {"objects.values.validation": ["MAX_METADATA_BYTES"]})

@@ -8,7 +8,6 @@ from typing import Any
 from objstore_api.s3.query import shapes
 from objstore_api.s3.query.shapes import Action
 from objstore_api.s3.query.wire import Parameters, Result
-from objstore_core.base.compat import released_name
 from objstore_core.tenants.iam import entities, keys, limits, permissions, policies, providers
 from objstore_core.tenants.iam.actors import Actor
 from objstore_core.tenants.iam.entities import HOLDERS, Entity, Holder, noun
@@ -231,8 +230,3 @@ ACTIONS: dict[str, Action] = {
     f"Update{_PROVIDER}Thumbprint": update_thumbprints,
     "GetAccountSummary": get_account_summary,
 }
-
-
-def __getattr__(name: str) -> object:
-    locations = {"objstore_api.s3.query.iam_absent": ["list_instance_profiles_for_role"]}
-    return released_name(__name__, name, locations)

@@ -4,7 +4,6 @@ from __future__ import annotations
 
 from hashlib import sha256
 
-from objstore_core.base.compat import released_name
 from objstore_core.base.errors import XAmzContentSHA256Mismatch
 from objstore_core.base.io.incoming import Incoming
 from objstore_core.base.io.streams import EMPTY, SMALL, Body
@@ -58,8 +57,3 @@ def check_payload(expected: str, computed: str) -> None:
         raise XAmzContentSHA256Mismatch(
             ClientComputedContentSHA256=expected, S3ComputedContentSHA256=computed
         )
-
-
-def __getattr__(name: str) -> object:
-    locations = {"objstore_core.base.io.incoming": ["Receive", "Watch", "drain", "gathered"]}
-    return released_name(__name__, name, locations)

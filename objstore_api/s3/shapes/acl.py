@@ -7,7 +7,6 @@ from buckets.grantees import AclDescription, RequestedGrant
 from objstore_api.s3.shapes import xml
 from objstore_api.s3.shapes.buckets import Party
 from objstore_api.s3.shapes.xml import Node, element
-from objstore_core.base.compat import released_name
 from objstore_core.base.errors import InvalidArgument, MalformedACLError, MalformedXML
 
 GRANT_HEADERS = {f"x-amz-grant-{name.lower().replace('_', '-')}": name for name in PERMISSIONS}
@@ -83,8 +82,3 @@ def parse_grant_headers(headers: Mapping[str, str]) -> list[RequestedGrant]:
                 )
             grants.append(RequestedGrant(kind, value.strip().strip('"'), permission))
     return grants
-
-
-def __getattr__(name: str) -> object:
-    names = ["ALL_USERS", "AUTHENTICATED_USERS", "LOG_DELIVERY", "MAX_GRANTS"]
-    return released_name(__name__, name, {"buckets.configuration.acl": names})

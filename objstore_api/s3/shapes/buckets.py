@@ -8,7 +8,6 @@ from buckets.configuration.access import OWNERSHIPS
 from objstore_api.s3.shapes import xml
 from objstore_api.s3.shapes.tagging import bucket_tags
 from objstore_api.s3.shapes.xml import element, timestamp
-from objstore_core.base.compat import released_name
 from objstore_core.base.errors import (
     IllegalVersioningConfigurationException,
     MalformedXML,
@@ -144,7 +143,3 @@ def parse_ownership(body: bytes) -> str:
     if name not in OWNERSHIPS:
         raise MalformedXML(f"<ObjectOwnership> must be one of {', '.join(sorted(OWNERSHIPS))}.")
     return name
-
-
-def __getattr__(name: str) -> object:
-    return released_name(__name__, name, {"buckets.configuration.access": ["ENFORCED"]})

@@ -6,7 +6,6 @@ from buckets.configuration.tags import BucketTags, tag_dict
 from objects.values.validation import object_tags
 from objstore_api.s3.shapes import xml
 from objstore_api.s3.shapes.xml import element
-from objstore_core.base.compat import released_name
 from objstore_core.base.errors import MalformedXML
 
 
@@ -66,11 +65,3 @@ def _tags(tag_set: xml.Node) -> Iterator[tuple[str, str]]:
     for tag in tag_set.children:
         tag.only("Key", "Value")
         yield tag.required("Key"), tag.required("Value")
-
-
-def __getattr__(name: str) -> object:
-    locations = {
-        "objstore_compat.constants": ["BUCKET_TAGS", "KEY_LENGTH", "OBJECT_TAGS", "VALUE_LENGTH"],
-        "objects.values.validation": ["parse_tagging_header"],
-    }
-    return released_name(__name__, name, locations)

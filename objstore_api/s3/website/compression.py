@@ -12,7 +12,6 @@ from objects.services.versions.read import Readable
 from objects.store import Store
 from objects.values.content_coding import accepts_gzip, is_compressible
 from objstore_api.s3.wire import Call
-from objstore_core.base.compat import released_name
 
 MAX_BYTES = 8 << 20
 CACHE_BYTES = 16 << 20
@@ -71,7 +70,3 @@ async def compressed(store: Store, readable: Readable) -> bytes:
             if readable.large is None:  # segments must be authorized at each read
                 cache.put(key, body)
     return body
-
-
-def __getattr__(name: str) -> object:
-    return released_name(__name__, name, {"objects.values.content_coding": ["MIN_BYTES"]})

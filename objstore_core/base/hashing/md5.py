@@ -24,7 +24,6 @@ from functools import cache
 from pathlib import Path
 
 from objstore_core.base import native
-from objstore_core.base.compat import released_function
 from objstore_core.base.config import environment
 
 LANES = 8
@@ -99,8 +98,6 @@ class Md5:
     def sha256(self) -> bytes:
         """The SHA-256 of such a body."""
         return struct.pack(">8I", *self.words[4:])
-
-    blocks = released_function("objstore_compat.md5", "blocks")
 
 
 # A body's MD5, its next pieces, and whether they are its last.

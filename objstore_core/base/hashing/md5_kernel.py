@@ -19,7 +19,6 @@ from collections.abc import Iterator
 import llvmlite.binding as llvm
 from llvmlite import ir
 
-from objstore_core.base.compat import released_name
 from objstore_core.base.hashing import sha256_rounds
 from objstore_core.base.hashing.md5 import CONVENTION, LANES, SHA256_CONSTANTS_AT, Kernel, Unusable
 
@@ -206,10 +205,6 @@ def _everywhere(do: ir.IRBuilder, table: ir.Value, index: int) -> ir.Value:
 
 def _same(number: int) -> ir.Constant:
     return ir.Constant(WORDS, [number] * LANES)
-
-
-def __getattr__(name: str) -> object:
-    return released_name(__name__, name, {"objstore_compat.md5_kernel": ["BYTE"]})
 
 
 if __name__ == "__main__":

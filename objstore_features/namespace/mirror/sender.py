@@ -20,7 +20,6 @@ from buckets.values import BucketView
 from objects import blocking
 from objects.store import Store
 from objstore_core.base import clock, failpoints
-from objstore_core.base.compat import released_function, released_name
 from objstore_core.base.errors import CellUnavailable, NoSuchVersion, OperationAborted, StoreError
 from objstore_core.base.observability import metrics
 from objstore_core.base.version import (
@@ -372,10 +371,3 @@ class Sender:
             sent = settings_merge.digests(exported)
             Holding.objects.filter(pk=mirror.bucket_id).update(sent_settings=sent)
         return answer
-
-    steps = released_function("objstore_features.namespace.mirror.comparison", "steps")
-
-
-def __getattr__(name: str) -> object:
-    locations = {"objstore_features.namespace.mirror.comparison": ["SCAN_PAGE"]}
-    return released_name(__name__, name, locations)

@@ -12,7 +12,6 @@ from typing import NamedTuple, cast
 
 import httptools
 
-from objstore_core.base.compat import released_function
 from objstore_core.base.io.malloc import unfilled
 
 Headers = list[tuple[bytes, bytes]]
@@ -190,5 +189,3 @@ class Connection(asyncio.BufferedProtocol):
 
     def on_message_complete(self) -> None:
         self.is_response_complete = self._head is not None
-
-    data_received = released_function("objstore_compat.connection", "data_received")

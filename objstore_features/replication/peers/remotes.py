@@ -12,7 +12,6 @@ import urllib3
 from django.db import IntegrityError, transaction
 
 from buckets.configuration.replication import REMOTE_NAME
-from objstore_core.base.compat import released_name
 from objstore_core.base.errors import (
     DeleteConflict,
     EntityAlreadyExists,
@@ -218,7 +217,3 @@ def _ask_protocol(endpoint: str) -> urllib3.BaseHTTPResponse:
         answer = pool.request("GET", f"{endpoint}/?{SUBRESOURCE}", preload_content=False)
         answer.close()
     return answer
-
-
-def __getattr__(name: str) -> object:
-    return released_name(__name__, name, {"objstore_compat.constants": ["IDLE_S"]})

@@ -9,7 +9,6 @@ from uuid import UUID
 
 from msgspec.structs import replace
 
-from objstore_core.base.compat import released_name
 from objstore_core.base.errors import NoSuchKey
 from objstore_core.base.io.streams import EMPTY, Body
 from objstore_features.replication.errors import Refused
@@ -128,7 +127,3 @@ class IdentityTarget(Target):
         self._offsets[transfer.id] = progress.received
         transfer.sent_bytes = min(progress.received, transfer.size)
         return False
-
-
-def __getattr__(name: str) -> object:
-    return released_name(__name__, name, {"objstore_features.replication.errors": ["Unavailable"]})

@@ -18,7 +18,6 @@ from uuid import UUID
 import psycopg
 from psycopg import sql
 
-from objstore_core.base.compat import released_name
 from objstore_core.base.errors import ConfigurationError
 from storage_nodes.journal import schema
 from storage_nodes.journal.rebuild.bulk_load import without_indexes
@@ -298,7 +297,3 @@ def _counting(table: str) -> sql.Composed:
 def _one(connection: Connection, question: sql.Composed | LiteralString) -> Any:
     row = connection.execute(question).fetchone()
     return row[0] if row else None
-
-
-def __getattr__(name: str) -> object:
-    return released_name(__name__, name, {"objstore_compat.constants": ["OF_KEYS", "OF_ROWS"]})

@@ -7,7 +7,6 @@ import logging
 from collections.abc import Iterator
 from typing import Any
 
-from objstore_core.base.compat import released_name
 from objstore_core.base.config import config
 from objstore_core.base.errors import (
     StoreError,
@@ -81,7 +80,3 @@ async def _list(store: ShardStore, after: ShardName | None, batch: int) -> list[
         if len(names) == batch:
             break
     return names
-
-
-def __getattr__(name: str) -> object:
-    return released_name(__name__, name, {"objstore_compat.constants": ["PAGE"]})

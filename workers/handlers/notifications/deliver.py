@@ -8,7 +8,6 @@ from importlib import import_module
 from typing import Any
 
 from buckets.configuration.notifications import BROKER_KINDS
-from objstore_core.base.compat import released_name
 from objstore_core.jobs.catalogue import DELIVER
 from objstore_core.jobs.step import NotYet, Step
 from objstore_features.events import dispatch, targets
@@ -41,7 +40,3 @@ def _send_due(target: EventTarget) -> Generator[int, None, None]:
     else:
         with targets.connect(target) as send:
             yield from dispatch.send_due(target, send)
-
-
-def __getattr__(name: str) -> object:
-    return released_name(__name__, name, {"objstore_features.events.dispatch": ["OUTAGE_WAIT_S"]})

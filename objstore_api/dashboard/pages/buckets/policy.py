@@ -11,7 +11,6 @@ from objstore_api.dashboard.pages.buckets.editing import SettingsForm, SettingsP
 from objstore_api.dashboard.pages.policy_tools import render_decision, tools_context
 from objstore_api.dashboard.router import page
 from objstore_api.rest.configuration import Json
-from objstore_core.base.compat import released_name
 from objstore_core.tenants.models import Role
 
 
@@ -52,11 +51,3 @@ class ExplainView(BucketPage):
 
     def post(self, request: HttpRequest, bucket: str) -> HttpResponse:
         return render_decision(self, bucket)
-
-
-def __getattr__(name: str) -> object:
-    locations = {
-        "objstore_api.dashboard.pages.policy_tools": ["ExplainForm"],
-        "objstore_api.dashboard.policy_builder": ["examples"],
-    }
-    return released_name(__name__, name, locations)

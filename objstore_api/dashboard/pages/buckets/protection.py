@@ -15,7 +15,6 @@ from objstore_api.dashboard.pages.buckets.fields import choices, flag, number
 from objstore_api.dashboard.router import page
 from objstore_api.rest.configuration import Json
 from objstore_core.base import clock
-from objstore_core.base.compat import released_name
 from objstore_core.base.wording import counted
 from objstore_core.kms import control as kms
 
@@ -129,8 +128,3 @@ class ObjectLockForm(SettingsForm):
 class ProtectionView(SettingsPage):
     tab, template = "protection", "forms"
     cards = (EncryptionForm, ObjectLockForm, MfaDeleteForm)
-
-
-def __getattr__(name: str) -> object:
-    locations = {"objstore_api.dashboard.pages.buckets.object_lock": ["LockObjectView"]}
-    return released_name(__name__, name, locations)

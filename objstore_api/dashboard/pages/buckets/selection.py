@@ -15,7 +15,6 @@ from objects.services.batches.batch import MAX_ITEMS
 from objstore_api.dashboard.pages.buckets.base import BucketPage
 from objstore_api.dashboard.router import page
 from objstore_api.rest.configuration import Json
-from objstore_core.base.compat import released_name
 from objstore_core.base.errors import (
     InvalidArgument,
 )
@@ -108,11 +107,3 @@ class ProgressView(BucketPage):
     def post(self, request: HttpRequest, bucket: str) -> HttpResponse:
         self.api.delete(f"batch/{request.POST.get('job')}")
         return self.done("Cancelled. What was already done stays done.")
-
-
-def __getattr__(name: str) -> object:
-    locations = {
-        "objstore_api.dashboard.pages.buckets.copying": ["CopyView", "DestinationForm"],
-        "objstore_api.dashboard.pages.buckets.deleting": ["DeleteView", "DeleteVersionsView"],
-    }
-    return released_name(__name__, name, locations)

@@ -1,4 +1,4 @@
-"""Lazy access to names that an earlier release offered and today's code does not use."""
+"""The helpers with which modules of 0.5.0 forwarded their released names."""
 
 from collections.abc import Callable, Mapping, Sequence
 from importlib import import_module
