@@ -6,15 +6,14 @@ link is followed, and a mounted file system holds the data directory as `data`.
 
 from __future__ import annotations
 
-import ctypes
 import os
 from pathlib import Path
 
+from objstore_core.base.io import linux
 from objstore_site.system.complaint import Complaint
 from storage_nodes.volumes import mounts
 
 _NESTED, _MARK = "data", "PG_VERSION"
-_AT_FDCWD, _RENAME_EXCHANGE = -100, 2
 
 
 def locate(entry: Path) -> Path:
@@ -68,10 +67,7 @@ def has_files(data: Path) -> bool:
 
 def exchange(one: Path, other: Path) -> None:
     """Swap two directories of one file system atomically."""
-    libc = ctypes.CDLL(None, use_errno=True)
-    paths = (_AT_FDCWD, os.fsencode(one), _AT_FDCWD, os.fsencode(other))
-    if libc.renameat2(*paths, _RENAME_EXCHANGE):
-        raise OSError(ctypes.get_errno(), os.strerror(ctypes.get_errno()), str(other))
+    linux.exchange(one, other)
     sync_directory(other.parent)
 
 

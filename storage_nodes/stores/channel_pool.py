@@ -9,6 +9,7 @@ from uuid import UUID
 
 from objstore_core.base import clock
 from objstore_core.base.errors import NodeUnreachable
+from objstore_core.base.io import linux
 from objstore_core.base.io.keepalive import probe_when_idle
 from storage_nodes.formats.channel import FILES_PROTOCOL, PROTOCOL, VERSION_2
 from storage_nodes.formats.shard_name import FileName
@@ -121,7 +122,7 @@ class ChannelPool:
                     with ExitStack() as cleanup, suppress(OSError):
                         connection = cleanup.enter_context(socket.socket(family))
                         connection.setblocking(False)
-                        connection.setsockopt(socket.IPPROTO_TCP, socket.TCP_NODELAY, 1)
+                        linux.tune_tcp(connection, socket.TCP_NODELAY, 1)
                         probe_when_idle(connection)
                         await loop.sock_connect(connection, address)
                         channel = await self._upgrade(connection)

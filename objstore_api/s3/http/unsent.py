@@ -3,11 +3,12 @@
 from __future__ import annotations
 
 import asyncio
-import socket
 import sys
 from contextlib import suppress
 from fcntl import ioctl
 from termios import TIOCOUTQ
+
+from objstore_core.base.io import linux
 
 
 def size(transport: asyncio.Transport) -> int:
@@ -30,5 +31,4 @@ def limit(transport: asyncio.Transport, size_bytes: int) -> None:
     # Any unsent rest keeps its whole piece in memory. With 0, a TLS transport would never resume.
     transport.set_write_buffer_limits(high=1, low=0)
     if (sock := transport.get_extra_info("socket")) is not None:
-        with suppress(OSError, ValueError):  # closed at this moment
-            sock.setsockopt(socket.IPPROTO_TCP, socket.TCP_NOTSENT_LOWAT, size_bytes)
+        linux.tune_tcp(sock, linux.TCP_NOTSENT_LOWAT, size_bytes)

@@ -12,7 +12,7 @@ from urllib.parse import unquote
 import amqp
 from amqp.transport import SSLTransport
 
-from objstore_core.base.io import deadline
+from objstore_core.base.io import deadline, linux
 from objstore_features.events.brokers import tls
 from objstore_features.events.brokers.address import Address
 from objstore_features.events.brokers.publisher import Batch, Message
@@ -112,7 +112,7 @@ class AmqpPublisher:
         sock = self._connection.sock
         sock.settimeout(batch.remaining_s())
         self._returned.clear()
-        sock.setsockopt(socket.IPPROTO_TCP, socket.TCP_CORK, True)
+        linux.tune_tcp(sock, socket.TCP_CORK, True)
         for message in messages:
             self._last_tag += 1
             self._unconfirmed[self._last_tag] = message
@@ -123,7 +123,7 @@ class AmqpPublisher:
                 application_headers=message.headers,
             )
             self._channel.basic_publish(content, exchange, routing_key, mandatory=True)
-        sock.setsockopt(socket.IPPROTO_TCP, socket.TCP_CORK, False)
+        linux.tune_tcp(sock, socket.TCP_CORK, False)
         while self._unconfirmed:
             self._connection.blocking_read(batch.remaining_s())
 

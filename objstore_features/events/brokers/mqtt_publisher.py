@@ -13,6 +13,7 @@ from paho.mqtt.packettypes import PacketTypes
 from paho.mqtt.properties import Properties
 from paho.mqtt.reasoncodes import ReasonCode
 
+from objstore_core.base.io import linux
 from objstore_features.events.brokers import tls
 from objstore_features.events.brokers.address import WEBSOCKET_SCHEMES, Address
 from objstore_features.events.brokers.publisher import Batch
@@ -120,8 +121,8 @@ class MqttPublisher:
             raise SendFailed(f"The broker closed the connection{self._closed_because}.")
         sock = getattr(stream, "_socket", stream)  # inside a WebSocket
         # Nagle's algorithm, here and in Mosquitto, would stall the end of each batch for 40 ms.
-        sock.setsockopt(socket.IPPROTO_TCP, socket.TCP_NODELAY, True)
-        sock.setsockopt(socket.IPPROTO_TCP, socket.TCP_QUICKACK, True)
+        linux.tune_tcp(sock, socket.TCP_NODELAY, True)
+        linux.tune_tcp(sock, socket.TCP_QUICKACK, True)
         timeout_ms = batch.remaining_s() * 1000
         if not (self._address.uses_tls and sock.pending()):
             poller = select.poll()
