@@ -25,6 +25,10 @@ class DriveRefused(Exception):
     """Why a path cannot be served, in one sentence."""
 
 
+class DriveLocked(DriveRefused):
+    """Another process is using the drive."""
+
+
 @dataclass(frozen=True, kw_only=True)
 class Identity:
     """What is written on a drive."""
@@ -89,7 +93,7 @@ def lock(root: int) -> OwnedFd:
     try:
         fcntl.flock(held.fd, fcntl.LOCK_EX | fcntl.LOCK_NB)
     except BlockingIOError:
-        raise DriveRefused("Another daemon holds the drive's lock.") from None
+        raise DriveLocked("Another daemon holds the drive's lock.") from None
     return held
 
 

@@ -35,7 +35,7 @@ from storage_nodes.formats.shard_name import (
 from storage_nodes.journal.rebuild.spool import Spool
 from storage_nodes.node import history_mark, trash
 from storage_nodes.node.disk import CWD, Disk, OwnedFd
-from storage_nodes.node.identity import IDENTITY, DriveRefused, lock, read_identity
+from storage_nodes.node.identity import IDENTITY, DriveLocked, DriveRefused, lock, read_identity
 
 QUARANTINE = "quarantine"
 
@@ -162,9 +162,9 @@ def open_all(paths: Sequence[Path]) -> tuple[list[Directory], dict[Path, str]]:
     for path in paths:
         try:
             found.append(Directory(path.absolute(), cluster))
+        except DriveLocked as why:
+            raise ConfigurationError(f"{path}: {why} Stop its node first.") from None
         except DriveRefused as why:
-            if "daemon" in str(why):
-                raise ConfigurationError(f"{path}: {why} Stop its node first.") from None
             refused[path] = str(why)
         except OSError as why:
             refused[path] = why.strerror or str(why)
