@@ -19,6 +19,10 @@ class Denied(Refused):
     """The remote's key lacks a permission."""
 
 
+class InvalidParts(Refused):
+    """The remote cannot complete an upload from the listed parts."""
+
+
 class SendAlone(Exception):
     """The change's batch failed as a whole, which says nothing about the change itself."""
 

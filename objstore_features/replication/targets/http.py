@@ -26,7 +26,7 @@ from objstore_core.base.errors import (
 from objstore_core.base.outbound import policy
 from objstore_core.base.signing.sigv4 import UNSIGNED
 from objstore_core.base.signing.sigv4_client import Signer
-from objstore_features.replication.errors import Denied, Down, Refused, Unavailable
+from objstore_features.replication.errors import Denied, Down, InvalidParts, Refused, Unavailable
 from objstore_features.replication.models import Remote
 from objstore_features.replication.peers import remote_client
 from objstore_features.replication.peers.remote_client import (
@@ -232,4 +232,6 @@ def error_of(status: int, code: str, message: str) -> Exception:
         return Down(reason)
     if code == "AccessDenied":
         return Denied(reason)
+    if code in ("InvalidPart", "InvalidPartOrder"):
+        return InvalidParts(reason)
     return (Unavailable if status in _BUSY_STATUSES else Refused)(reason)

@@ -20,7 +20,7 @@ from objstore_core.base.errors import IncompleteBody, NoSuchKey, NoSuchUpload
 from objstore_core.base.hashing.checksums import multipart_etag
 from objstore_core.base.io.streams import SMALL, Whole, pieces
 from objstore_core.base.names import is_hex
-from objstore_features.replication.errors import Refused
+from objstore_features.replication.errors import InvalidParts, Refused
 from objstore_features.replication.formats.manifest import Manifest
 from objstore_features.replication.targets import plain_protection, plain_versions
 from objstore_features.replication.targets.http import RemoteBucket, xml_value
@@ -121,10 +121,9 @@ class PlainUpload:
             answer, result = await self._http.request(
                 "POST", self._key, query, body=document, extra_s=_COMPLETE_S
             )
-        except Refused as error:
-            if "InvalidPart" in str(error):
-                await self.abort()
-                await self._forget()
+        except InvalidParts:
+            await self.abort()
+            await self._forget()
             raise
         if not xml_value(result, "ETag"):
             raise Refused("The remote did not confirm that the upload is complete.")
