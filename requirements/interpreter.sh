@@ -2,8 +2,9 @@
 # Print the interpreter to make .venv with: the fastest there is of those that can run the store, nothing if none can.
 # Builds of one version differ: without profile-guided optimisation, as version managers make them unless told
 # otherwise, one needs half as much time again as a distribution's. Beyond 3.14 some pinned packages would be compiled.
+# Timing on a busy machine varies more than that, so it decides only between builds of the same kind.
 probe='
-import os, sys, time
+import os, sys, sysconfig, time
 if sys.version_info < (3, 11): sys.exit(1)
 import ensurepip, venv
 
@@ -17,7 +18,10 @@ def lap():
         rows[number & 255] = Row(number).text().encode().partition(b":")
     return time.perf_counter() - began
 
-print(int(sys.version_info >= (3, 15)), int(min(lap() for _ in range(9)) * 1e6), os.path.realpath(sys.executable))
+# Debian optimizes its build without this option.
+is_optimized = sys.base_prefix == "/usr" or "--enable-optimizations" in (sysconfig.get_config_var("CONFIG_ARGS") or "")
+rank = 2 if sys.version_info >= (3, 15) else 0 if is_optimized else 1
+print(rank, int(min(lap() for _ in range(9)) * 1e6), os.path.realpath(sys.executable))
 '
 # A version manager stands several times on the PATH, and its stand-ins may not start.
 for name in python3.14 python3.13 python3.12 python3.11 python3 python; do

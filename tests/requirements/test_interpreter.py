@@ -54,3 +54,17 @@ def test_one_that_does_not_start_is_passed_over(tmp_path: Path, script: str) -> 
 
     code = "import ensurepip, sys, venv; assert sys.version_info >= (3, 11)"
     assert subprocess.run([found, "-c", code], check=False).returncode == 0
+
+
+def test_an_optimized_build_wins_even_if_the_machine_was_busy_during_its_timing(tmp_path) -> None:
+    for name, options, lap_s in (("plain", "", 0), ("optimized", "--enable-optimizations", 9)):
+        build = f"""
+import itertools, sys, sysconfig, time
+sysconfig.get_config_vars()["CONFIG_ARGS"] = "{options}"
+sys.base_prefix = sys.executable = "/{name}"
+time.perf_counter = itertools.count(0, {lap_s}).__next__
+exec(sys.argv[1])
+"""
+        stand_in(tmp_path / name, "python3", f"exec {sys.executable} -c '{build}' \"$2\"")
+
+    assert chosen(tmp_path / "plain", tmp_path / "optimized") not in ("/plain", "")
