@@ -36,6 +36,8 @@ objstore_site.local -> objstore_site.preparation: nodes
 objstore_site.local -> objstore_site.processes: ports
 objstore_site.local -> objstore_site.supervision: adoption child fork_server interpreter on_demand terminal
 objstore_site.local -> objstore_site.system: complaint marks pid_files privileges temporary waiting
+objstore_site.local.disks -> objstore_compat.start
+objstore_site.local.stages -> objstore_compat.start
 objstore_site.local.home -> objstore_site.home.directory
 objstore_site.preparation -> objstore_site.schema: foreign_tables functions recorded_sql recording
 objstore_site.preparation -> objstore_site.system: ahead
@@ -46,6 +48,7 @@ objstore_site.server -> objstore_features.minio_config: variables
 objstore_site.server -> objstore_site.command_line: database_probe shared_environment
 objstore_site.server -> objstore_site.home: contents record
 objstore_site.startup -> objstore_site.home: location
+objstore_site.startup.missing_home -> objstore_compat.start
 storage_nodes.node -> storage_nodes.volumes: mounts probe system_disk
 # Paths of 0.4.0
 objstore_site.server -> objstore_features.minio_config: brokers identity webhooks
@@ -228,8 +231,15 @@ objstore_features.replication.peers.remotes -> objstore_compat.constants: IDLE_S
 objstore_features.replication.targets.base -> objstore_features.replication.errors: Unavailable
 objstore_site.console.web -> objstore_site.console.application: BODY_BYTES
 objstore_site.failover.guards -> objstore_site.failover.released_guards: Fence Recloner
+objstore_site.embedded.postgres -> objstore_compat.constants: PREDECESSOR
+objstore_site.embedded.postgres_failure -> objstore_compat.postgres_failure: is_temporary
+objstore_site.home.drives -> objstore_compat.start: prefers_threads
+objstore_site.local.runner -> objstore_site.local.gateway_wait: DEATHS_BEFORE_READY DEGRADED_AFTER_S READY_WITHIN_S
+objstore_site.local.runner -> objstore_site.local.start: PREPARATIONS_IN_A_CLUSTER REPORT_EVERY_S
+objstore_site.local.runner -> objstore_site.supervision.supervisor: IDLE_LOOK_EVERY_S LOOK_EVERY_S STOP_WITHIN_S
 objstore_site.processes.safety -> objstore_site.processes.connections: JOURNAL_WORKERS ORM_CONNECTIONS OTHER_CONNECTIONS
 objstore_site.processes.safety -> objstore_site.processes.connections: WORKER_CONNECTIONS
+objstore_site.startup.database_files -> objstore_compat.start: note_if_copied shows_damage
 storage_nodes.cluster -> objstore_compat.renamed: drive_by
 storage_nodes.cluster -> storage_nodes.cluster.status: drive_line
 storage_nodes.cluster.status -> objstore_compat.renamed: drive_by

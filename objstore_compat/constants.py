@@ -21,6 +21,9 @@ MAX_RETRY_S = 3600.0
 # objstore_features.replication.peers.remotes
 IDLE_S = 30
 
+# objstore_site.embedded.postgres
+PREDECESSOR = ('" already exists', "pre-existing shared memory block")
+
 # storage_nodes.journal.rebuild.tables
 OF_KEYS = ("put", "marker", "complete", "delete", "amend", "upload", "part", "abort", "forget")
 OF_ROWS = ("configuration", "place", "segment", "audit")

@@ -65,7 +65,7 @@ def main() -> None:
         membership.apply()
         if sys.argv[1:2] == ["backup"] and membership.read(config().home) is None:
             last_run.apply()
-        if sys.argv[1:3] != ["keys", "export"]:
+        if sys.argv[1:3] != ["keys", "export"] and sys.argv[1:2] != ["doctor"]:
             copies.refuse_shared_servers(config())
         if not STOPPED & set(sys.argv[1:2]):
             reach_running_store()

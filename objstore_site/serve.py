@@ -30,15 +30,14 @@ from objstore_site.home.drives import (
     all_drives,
     node_count,
     node_drives,
-    prefers_threads,
     remembered_drives,
 )
-from objstore_site.processes import listeners, worker_pools
+from objstore_site.processes import job_runtime, listeners, worker_pools
 from objstore_site.processes.readiness import announce
 from objstore_site.processes.usable import refuse_unusable_settings
 from objstore_site.running import reach_running_store
 from objstore_site.startup import copies
-from objstore_site.system import privileges
+from objstore_site.system import exit_codes, privileges
 from objstore_site.system.marks import MARK
 from storage_nodes.node import added_drives
 
@@ -171,7 +170,7 @@ def main(argv: Sequence[str] | None = None) -> None:
 def _layout(role: str) -> memory_plan.Layout:
     current, has_runner = config(), MARK in environment()
     is_shared = has_runner or "OBJSTORE_MEMORY_LIMIT" in current.explicit
-    is_direct = has_runner and prefers_threads(current)
+    is_direct = job_runtime.inherited() is job_runtime.JobRuntime.THREADS
     return memory_plan.Layout(
         role=role,
         is_alone=not is_shared and host_limits.has_own_memory_limit(),
@@ -247,4 +246,5 @@ def _become(module: str, *arguments: str) -> None:
 
 
 if __name__ == "__main__":
-    main()
+    with exit_codes.reported():
+        main()

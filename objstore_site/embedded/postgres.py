@@ -75,12 +75,10 @@ TUNING = {
     "timezone": "UTC",
     "log_timezone": "UTC",
     "log_min_messages": "warning",
-    "log_line_prefix": "%m [%p] ",
+    "log_line_prefix": "%m [%p] %e ",
     "unix_socket_permissions": "0700",
 }
 
-# What a new postmaster says while the old one's processes are still ending.
-PREDECESSOR = ('" already exists', "pre-existing shared memory block")
 # From this size, a disk has room for the WAL that `TUNING` allows.
 LARGE_DISK_MIB = 16 << 10
 
@@ -175,7 +173,7 @@ class EmbeddedPostgres:
     def provide_database(self) -> None:
         """Create the store's database on the running server, unless it exists."""
         if failure := self._run_sql(_CREATE_DATABASE):
-            raise RuntimeError(f"The database cannot be created: {failure}")
+            raise postgres_failure.error_for("", f"The database cannot be created: {failure}")
 
     def postmaster(self) -> psutil.Process | None:
         """The living postmaster of this data directory, whoever started it."""
@@ -319,11 +317,18 @@ class EmbeddedPostgres:
         self._ask_at = monotonic() + _ASK_EVERY_S
         if not (message := self._run_sql("")):
             return True
-        if should_answer and not postgres_failure.is_temporary(message):
-            raise RuntimeError(f"PostgreSQL refuses connections: {message}")
-        if "FATAL" in message or not self._last_failure:
-            self._last_failure = message
+        # Asked again, because the server may have finished a crash recovery in between.
+        if should_answer and self._accepts_connections() and (message := self._run_sql("")):
+            sqlstate = postgres_failure.logged_sqlstate(self.log, self._log_offset)
+            raise postgres_failure.error_for(sqlstate, f"PostgreSQL refuses connections: {message}")
+        self._last_failure = message
         return False
+
+    def _accepts_connections(self) -> bool:
+        """True also if it then rejects ours; False while it starts, recovers or does not answer."""
+        program = programs.postgresql(self._major()) / "pg_isready"
+        command = [str(program), "--quiet", f"--dbname={self.url('postgres')}"]
+        return subprocess.run(command, check=False, env=_environment(), cwd="/").returncode == 0
 
     def _run_sql(self, script: str) -> str:
         """Returns the error, if any. A driver would take 12 MiB of the runner for good."""
@@ -346,9 +351,10 @@ class EmbeddedPostgres:
         if not isinstance(self.process, subprocess.Popen):
             return
         self._last_failure = words = postgres_failure.logged_cause(self.log, self._log_offset)
-        if not any(sign in words for sign in PREDECESSOR):
-            code = self.process.returncode
-            raise RuntimeError(f"PostgreSQL ended with exit code {code}: {words}")
+        sqlstate = postgres_failure.logged_sqlstate(self.log, self._log_offset)
+        if sqlstate != postgres_failure.LOCK_FILE_EXISTS:
+            message = f"PostgreSQL ended with exit code {self.process.returncode}: {words}"
+            raise postgres_failure.error_for(sqlstate, message)
 
 
 def _sync_tree(top: Path) -> None:

@@ -8,24 +8,68 @@ from pathlib import Path
 
 import psutil
 
+from objstore_site.system import exit_codes
+
 _FATAL = re.compile(r"\b(FATAL|PANIC): ")
 _EXPLANATION = re.compile(r"\b(DETAIL|HINT): ")
-_PREFIX = re.compile(r"^.*? \[\d+\] ")
-_TEMPORARY = ("the database system is", "too many clients", "timeout", "closed the connection")
+_PREFIX = re.compile(r"^.*? \[\d+\] ([0-9A-Z]{5} )?")
+_FATAL_SQLSTATE = re.compile(r"\[\d+\] ([0-9A-Z]{5}) (FATAL|PANIC): ")
+LOCK_FILE_EXISTS, _CANNOT_CONNECT_NOW = "F0001", "57P03"
+_CORRUPTED = ("XX001", "XX002")
+# PostgreSQL has no SQLSTATE of its own for the damage below. It uses these, which also stand for a
+# missing library or a bad setting, and libpq passes none on from a failed connection.
+_AMBIGUOUS = ("", "XX000", "58P01", "58030", "55000", "22023", "3D000")
+_UNCODED_DAMAGE = re.compile(
+    "could not locate (a valid|required) checkpoint|could not find the database system"
+    "|incorrect checksum in control file|invalid page in block|page verification failed"
+    "|is not a valid data directory|WAL contains references to invalid pages"
+    "|could not access status of transaction|xlog flush request|contains invalid data"
+    "|contains incorrect checksum|has wrong magic|could not find redo location"
+    r"|could not read (file|block) .*: read (only )?\d+ of"
+    r'|could not open file "(base|global)/[^"]*": No such file|subdirectory "base/\d+" is missing'
+)
+_UNCODED_ENVIRONMENT = re.compile(
+    "Permission denied|No space left|Read-only file|Too many open|quota"
+)
 
 
-def is_temporary(message: str) -> bool:
-    """Whether a connection that failed with this message may succeed later."""
-    return any(sign in message for sign in _TEMPORARY)
+class DatabaseDamaged(RuntimeError):
+    """PostgreSQL's files are damaged or incomplete."""
+
+
+def is_damage(sqlstate: str, message: str) -> bool:
+    """Whether an error of PostgreSQL means that its files are damaged or incomplete."""
+    if sqlstate not in _AMBIGUOUS:
+        return sqlstate in _CORRUPTED
+    return bool(_UNCODED_DAMAGE.search(message)) and not _UNCODED_ENVIRONMENT.search(message)
+
+
+def error_for(sqlstate: str, message: str) -> RuntimeError:
+    """What to raise for a server that does not start or answer."""
+    return DatabaseDamaged(message) if is_damage(sqlstate, message) else RuntimeError(message)
+
+
+def damage_in(error: BaseException) -> str:
+    """PostgreSQL's description of the damage that led to an error; empty if none did."""
+    for cause in exit_codes.causes(error):
+        message = " ".join(str(cause).split())
+        is_reported = hasattr(cause, "sqlstate") and is_damage(cause.sqlstate or "", message)
+        if is_reported or isinstance(cause, DatabaseDamaged):
+            return message
+    return ""
+
+
+def logged_sqlstate(log: Path | None, offset: int) -> str:
+    """The SQLSTATE of the message that `logged_cause` gives; empty if it has none."""
+    states = (match[1] for match in _FATAL_SQLSTATE.finditer(_read(log, offset)))
+    return next((state for state in states if state != _CANNOT_CONNECT_NOW), "")
 
 
 def logged_cause(log: Path | None, offset: int) -> str:
     """The first fatal message after `offset`, with the lines that explain it."""
     if log is None or not log.is_file():
         return "no log was kept"
-    with log.open("rb") as file:
-        file.seek(offset)
-        text = file.read().decode(errors="replace")
+    text = _read(log, offset)
     lines = [_PREFIX.sub("", one) for one in text.splitlines() if "database system is" not in one]
     if not lines:
         return f"it logged nothing, and {shutil.disk_usage(log).free >> 20} MiB are free"
@@ -59,6 +103,14 @@ def stale_lock_variables(data: Path) -> dict[str, str]:
     except (IndexError, ValueError, OSError, psutil.Error):
         return {}
     return {} if is_server else {"PG_GRANDPARENT_PID": str(pid)}
+
+
+def _read(log: Path | None, offset: int) -> str:
+    if log is None or not log.is_file():
+        return ""
+    with log.open("rb") as file:
+        file.seek(offset)
+        return file.read().decode(errors="replace")
 
 
 def _lock_file(data: Path) -> list[bytes]:

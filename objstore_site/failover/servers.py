@@ -72,7 +72,7 @@ class ClusterServers:
     def of(cls, config: Config) -> ClusterServers | None:
         """None unless this host belongs to a cluster and uses its embedded database."""
         site = Site.of(config)
-        if site is None or config.database.url not in ("", site.membership.database_url):
+        if site is None or not site.membership.uses_cluster_database(config.database.url):
             return None
         return cls(site)
 

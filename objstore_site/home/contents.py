@@ -9,19 +9,23 @@ from itertools import islice
 from pathlib import Path
 
 from objstore_core.base.names import RESERVED_BUCKETS, is_bucket_name
-from objstore_site.home import record
+from objstore_site.home import location, record
 from objstore_site.system.complaint import Complaint
 from storage_nodes.node import one_drive
+from storage_nodes.node.identity import IDENTITY
 
 # With several data directories, these are made in them.
 HOME, DRIVE = "objstore-home", "objstore-drive"
+# On each drive, if the store keeps its keys there.
+KEYS_FILE = "objstore.keys"
 _HOME_ENTRIES = (
     "run", "logs", "keys", "drives", "nodes", "tmp", "ha", "etcd", "etcd.*", "leases",
     "leases.*", "witness", "postgresql", "postgresql.*", "backup-scratch-*", "failpoints*",
     "credentials.json", "drives.json", "backup-*destination.json", record.FILE, "location.json",
     "copy-of", one_drive.FILE,
 )  # fmt: skip
-_SIGNS_OF_A_HOME = (record.FILE, "run/runner.lock", "keys/node.key", "keys/host.json")
+_SIGNS_OF_A_HOME = (record.FILE, "run/runner.lock")
+_SIGNS_OF_A_STORE = ("keys/node.key", "keys/host.json", f"{location.INNER_DRIVE}/{IDENTITY}")
 _LITTER = (
     ".*", "lost+found", "@*", "#*", "$RECYCLE.BIN", "System Volume Information", "Thumbs.db",
     "desktop.ini",
@@ -31,12 +35,25 @@ _MAX_VISITED = 100
 
 def is_home(directory: Path) -> bool:
     """Whether a store has been started or prepared in the directory."""
-    if any(os.path.exists(directory / sign) for sign in _SIGNS_OF_A_HOME):
+    if any(os.path.exists(directory / sign) for sign in _SIGNS_OF_A_HOME) or holds_store(directory):
         return True
     return any(
         all(os.path.exists(directory / name) for name in ("run", *others))
         for others in (("logs", "keys"), ("postgresql/PG_VERSION",), ("credentials.json",))
     )
+
+
+def holds_store(directory: Path) -> bool:
+    """Whether it is a home with a store's keys or drives, and not just a failed first start's."""
+    try:
+        return any(any(directory.glob(sign)) for sign in _SIGNS_OF_A_STORE)
+    except OSError:
+        return False
+
+
+def is_litter(name: str) -> bool:
+    """Whether a file system, a NAS or a desktop leaves entries of this name."""
+    return _matches(name, _LITTER)
 
 
 def home_entries(home: Path) -> list[Path]:
@@ -63,10 +80,14 @@ def find_minio_data(directory: Path) -> Path | None:
     return None
 
 
-def survey(directories: Sequence[Path], home: Path) -> tuple[list[str], list[Path]]:
+def survey(
+    directories: Sequence[Path], home: Path, drives: Sequence[Path] = ()
+) -> tuple[list[str], list[Path]]:
     """The names that become buckets, and the subdirectories that do not."""
     buckets, skipped = set(), []
     for entry in _subdirectories(directories, home):
+        if any(entry.parent == drive or drive.is_relative_to(entry) for drive in drives):
+            continue
         is_valid = is_bucket_name(entry.name) and entry.name not in RESERVED_BUCKETS
         if is_valid and _is_empty_directory(entry):
             buckets.add(entry.name)

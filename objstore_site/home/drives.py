@@ -16,7 +16,6 @@ from pathlib import Path
 from objstore_core.base.config import Config
 from objstore_core.base.errors import ConfigurationError
 from objstore_core.base.io.files import replace_durably
-from objstore_core.base.settings.scaling import TINY_BYTES
 from objstore_site.home import location
 from storage_nodes.node import added_drives, one_drive
 from storage_nodes.node.identity import IDENTITY
@@ -54,12 +53,6 @@ def node_count(config: Config) -> int:
     return 1 if has_one else config.cluster.nodes
 
 
-def prefers_threads(config: Config) -> bool:
-    """Whether the runner of a single host should run all jobs in one process, without Celery."""
-    is_small = config.memory.limit < TINY_BYTES or one_drive.is_marked(config.home)
-    return is_small and bool(config.cluster.idle_s)
-
-
 def node_drives(config: Config, number: int) -> list[Path]:
     """The drives of node `number`, counted from 1."""
     if number == 1 and (paths := remembered_drives(config.home)):
@@ -82,11 +75,16 @@ def present_drives(config: Config, given: Sequence[Path] = ()) -> list[Path]:
     return location.formatted(paths, config.nodes.key_file)
 
 
-def validate_drives(home: Path, arguments: Sequence[str]) -> list[Path]:
-    """The arguments as absolute paths. Raises `ConfigurationError` without changing anything."""
+def drive_paths(arguments: Sequence[str]) -> list[Path]:
+    """The arguments as absolute paths, whatever those lead to."""
     if not all(argument.strip() for argument in arguments):
         raise ConfigurationError("A drive path is empty.")
-    paths = [Path(os.path.abspath(os.path.expanduser(text.strip()))) for text in arguments]
+    return [Path(os.path.abspath(os.path.expanduser(text.strip()))) for text in arguments]
+
+
+def validate_drives(home: Path, arguments: Sequence[str]) -> list[Path]:
+    """The arguments as absolute paths. Raises `ConfigurationError` without changing anything."""
+    paths = drive_paths(arguments)
     remembered = remembered_drives(home)
     if paths and not remembered and any(home.glob(f"drives/node-*/drive-*/{IDENTITY}")):
         raise ConfigurationError(

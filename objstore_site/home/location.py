@@ -19,9 +19,9 @@ from storage_nodes.node.identity import IDENTITY
 from storage_nodes.volumes.mounts import Position
 
 FILE = "location.json"
-# `objstore server` sets this for the process that writes the file.
-CERTIFICATES_VARIABLE = "STORE_CERTIFICATES_DIRECTORY"
-_VERSION = 1
+# The drives that a home keeps inside itself.
+INNER_DRIVE = "drives/node-*/*-[0-9]*"
+_VERSION = 2
 _CREDENTIALS = re.compile(r"(?<=//)[^/]*@|\w*password\s*=\s*('[^']*'|[^&\s]*)")
 
 
@@ -42,6 +42,21 @@ class Location:
     ignores_variables: bool = False
     has_other_hosts: bool = False
 
+    def inner_drives(self) -> dict[Path, Path]:
+        """The drives that the home had from its first start, each with its path within the home."""
+        paths = (path for path in map(Path, self.drives) if path.match("drives/node-*/drive-*"))
+        return {path: Path(*path.parts[-3:]) for path in paths}
+
+    def outer_drives(self) -> list[Path]:
+        """The drives that were named on the command line, or added outside the home."""
+        return [path for path in map(Path, self.drives) if not path.match(INNER_DRIVE)]
+
+    def named_drives(self) -> tuple[Path, ...]:
+        """The drives that were named on the command line."""
+        added = {Path(path) for paths in self.added_drives.values() for path in paths}
+        outer = () if self.inner_drives() else self.outer_drives()
+        return tuple(path for path in outer if path not in added)
+
 
 def server_id(url: str) -> str:
     """Identifies a server's address, without giving a drive's thief a password to guess."""
@@ -49,12 +64,12 @@ def server_id(url: str) -> str:
 
 
 def read(directory: Path) -> Location | None:
-    """The file of a home or a drive; None if it is missing, damaged or of another version."""
+    """The file of a home or a drive; None if it is missing, damaged or of a later version."""
     try:
         stored = json.loads((directory / FILE).read_bytes())
         stored |= {name: Position(**stored[name]) for name in ("home", "database")}
         stored["drives"] = {path: Position(**one) for path, one in stored["drives"].items()}
-        return Location(**stored) if stored["version"] == _VERSION else None
+        return Location(**stored) if stored["version"] in (1, _VERSION) else None
     except (OSError, ValueError, KeyError, TypeError, AttributeError):
         return None
 
@@ -77,8 +92,17 @@ def write(home: Path, drives: Sequence[Path], current: Location) -> None:
 
 def cluster_of(file: Path) -> str | None:
     """The store that a node key or a drive's identity file belongs to."""
+    return _field(file, "cluster")
+
+
+def drive_of(path: Path) -> str | None:
+    """The UUID of the drive at a responsive path."""
+    return _field(path / IDENTITY, "drive")
+
+
+def _field(file: Path, name: str) -> str | None:
     try:
-        return str(json.loads(file.read_bytes())["cluster"])
+        return str(json.loads(file.read_bytes())[name])
     except (OSError, ValueError, KeyError, TypeError):
         return None
 

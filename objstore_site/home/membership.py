@@ -55,6 +55,10 @@ class Membership:
         match = _EMBEDDED_URL.fullmatch(self.database_url)
         return match[1] if match and self.node else ""
 
+    def uses_cluster_database(self, database_url: str) -> bool:
+        """Whether a host with this setting uses the cluster's embedded database."""
+        return bool(self.cluster_password) and database_url in ("", self.database_url)
+
     @property
     def first_address(self) -> str:
         """Where the embedded servers run, without high availability."""

@@ -41,6 +41,7 @@ from storage_nodes.stores.http import HttpNode
 from storage_nodes.volumes import system_disk
 
 MAX_SKEW_S = 2.0
+NEEDS_DATABASE = Finding("This check needs the database.", "Fix that first.", "warning")
 _SYNC_CLOCKS = "Run chrony or systemd-timesyncd on every host."
 _COPY_KEYS = "Restore the keys directory from a backup or from another host."
 _REACH_PROVIDER = "Give this host the OBJSTORE_KMS_* settings and access to the provider."
@@ -59,7 +60,7 @@ def examine(config: Config) -> dict[str, list[Finding]]:
         except OSError as error:
             findings.append(Finding(str(error), fix))
         except DatabaseError:
-            findings.append(Finding("This check needs the database.", "Fix that first.", "warning"))
+            findings.append(NEEDS_DATABASE)
         results[name] = findings
     return results
 

@@ -20,10 +20,9 @@ from objstore_core.base.io.files import replace_durably
 from objstore_core.base.key_files import Kind
 from objstore_core.base.notices import Notice
 from objstore_site.home import membership
-from objstore_site.home.contents import DRIVE
+from objstore_site.home.contents import DRIVE, KEYS_FILE
 from objstore_site.keys import export_format, exporting, passphrase
 from objstore_site.keys.export_format import DerivedKey
-from objstore_site.startup.missing_home import KEYS_FILE
 from objstore_site.system import ahead
 from storage_nodes.node.identity import IDENTITY
 from storage_nodes.volumes.mounts import Position

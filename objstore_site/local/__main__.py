@@ -16,11 +16,12 @@ from objstore_core.base.settings.flags import read_flags, settings_parser
 from objstore_core.base.settings.sources import RawValue
 from objstore_site import locks
 from objstore_site.home import membership, remembered
+from objstore_site.startup.facts import Invocation
 from objstore_site.supervision.terminal import Terminal
 from objstore_site.system.complaint import Complaint
 
 
-def main() -> int:
+def main(invocation: Invocation | None = None) -> int:
     """Run a store; what keeps it from running is one sentence and exit code 1."""
     terminal = Terminal()
     arguments = build_parser().parse_intermixed_args()
@@ -33,7 +34,7 @@ def main() -> int:
         _default_empty_hosts()
         # Loaded here, where a package that is not installed can be named in a sentence.
         runner = importlib.import_module("objstore_site.local.runner")
-        if runner.run(config(), terminal, arguments.drives, given):
+        if runner.run(config(), terminal, arguments.drives, given, invocation):
             os.execve(sys.executable, [sys.executable, *sys.orig_argv[1:]], inherited)
     except (Complaint, RuntimeError) as why:
         return refuse(terminal, str(why))

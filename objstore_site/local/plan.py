@@ -12,11 +12,8 @@ from pathlib import Path
 
 from objstore_core.base import activation
 from objstore_core.base.config import Config, environment
-from objstore_site.home import membership
 from objstore_site.home.directory import Home
-from objstore_site.home.drives import prefers_threads
-from objstore_site.local.stages import Stage
-from objstore_site.processes import listeners
+from objstore_site.processes import job_runtime, listeners
 from objstore_site.processes.connections import JOURNAL_WORKERS
 from objstore_site.running import Servers
 from objstore_site.supervision.child import Child
@@ -51,26 +48,20 @@ class Plan:
         self._home = home
         self._nodes = config.cluster.nodes
         self._has_swift = config.swift.port is not None
-        is_alone = not (config.database.url or config.redis.url or membership.read(home.path))
+        runtime = job_runtime.choose(config)
         # Whether one worker runs all jobs, without Celery.
-        self.is_direct = is_alone and prefers_threads(config)
-        self._fresh = Interpreter(
-            environment=_inherited(config, home, servers), directory=REPOSITORY
-        )
+        self.is_direct = runtime is job_runtime.JobRuntime.THREADS
+        inherited = _inherited(config, home, servers) | {job_runtime.VARIABLE: runtime.value}
+        self._fresh = Interpreter(environment=inherited, directory=REPOSITORY)
         self.fork_server = ForkServer(self._fresh, home.logs / "fork-server.log")
 
-    def preparing(
-        self, drives: Sequence[Path], stage: Stage = Stage.PREPARE, damage: str = ""
-    ) -> Child:
-        """Migrations, nodes and drives, the first tenant and the admin; it ends when all is
-        there.
-        """
-        command = ["objstore_site.manage", "prepare_store", "--nodes", f"--stage={stage}"]
-        if damage:
-            command.append(f"--damage={damage}")
+    def preparing(self, drives: Sequence[Path], *channel: socket.socket) -> Child:
+        """Prepares the whole database or, given a channel, takes the steps requested there."""
+        command = ["objstore_site.manage", "prepare_store", "--nodes"]
         if drives:
             command += ["--drives", *map(str, drives)]
-        return Child("prepare", command, self.fork_server, self._home.logs / "prepare.log", DOORS)
+        starter = WithSockets(self.fork_server, list(channel))
+        return Child("prepare", command, starter, self._home.logs / "prepare.log", DOORS)
 
     def flushing(self) -> Child:
         """Copies the last changes to the journal, once nothing on this host writes any more."""

@@ -38,7 +38,8 @@ def register_nodes(config: Config, address: str, paths: Sequence[Path], *, actor
     layout = {number: _usable(drives, config) for number, drives in layout.items()}
     for number, drives in layout.items():
         name = membership.node_name(config.home, number)
-        if drives and registration.is_elsewhere(name, drives):
+        added = probe.responsive(added_drives.read(config.home / "nodes" / name))
+        if drives and registration.is_elsewhere(name, [*drives, *added]):
             raise CommandError(
                 f"{name} is registered with other drives. Specify those drives or, if"
                 " it belongs to another home, use a separate database or add this node with"
@@ -94,7 +95,7 @@ def _follow_moved_drives(paths: Sequence[Path], config: Config) -> None:
     rows = rows.exclude(state=Drive.State.REMOVED).order_by("pk")
     if not paths or not rows.exists() or not config.nodes.key_file.exists():
         return
-    found = dict(_identities([*paths, *added_drives.of_home(config.home)], config))
+    found = dict(identities([*paths, *added_drives.of_home(config.home)], config))
     moved = {one.path: str(found[one.uuid]) for one in rows if one.uuid in found}
     if all(old == new for old, new in moved.items()):
         return
@@ -135,14 +136,15 @@ def _is_left_over(path: Path) -> bool:
     )
 
 
-def _paths_in_use(config: Config) -> set[Path]:
+def _paths_in_use(config: Config, but: str = Drive.State.REMOVED) -> set[Path]:
     rows = Drive.objects.filter(node__name=membership.node_name(config.home)).exclude(
-        state=Drive.State.REMOVED
+        state__in=[Drive.State.REMOVED, but]
     )
     return {Path(drive.path) for drive in rows}
 
 
-def _identities(paths: Sequence[Path], config: Config) -> Iterator[tuple[UUID, Path]]:
+def identities(paths: Sequence[Path], config: Config) -> Iterator[tuple[UUID, Path]]:
+    """The UUID and the path of each of this store's drives among these."""
     cluster = load_or_create(config.nodes.key_file).cluster
     for path in probe.responsive(paths):
         with suppress(OSError, DriveRefused):
@@ -153,8 +155,10 @@ def _identities(paths: Sequence[Path], config: Config) -> Iterator[tuple[UUID, P
 def _refuse_omitted_drives(paths: Sequence[Path], config: Config) -> None:
     # A drive is named by its old path or, at a new mount point, found by its identity.
     served = {*paths, *added_drives.of_home(config.home)}
-    moved = Drive.objects.filter(uuid__in=list(dict(_identities(list(served), config))))
-    if omitted := _paths_in_use(config) - served - {Path(drive.path) for drive in moved}:
+    moved = Drive.objects.filter(uuid__in=list(dict(identities(list(served), config))))
+    # One that is gone cannot be removed while the store is stopped, so it need not be named.
+    needed = _paths_in_use(config, but=Drive.State.GONE)
+    if omitted := needed - served - {Path(drive.path) for drive in moved}:
         raise CommandError(
             f"The store also uses {', '.join(sorted(map(str, omitted)))}. Name all drives or"
             " none; to remove one, run `objstore drive remove` first."

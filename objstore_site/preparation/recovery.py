@@ -1,7 +1,7 @@
-"""The recovery that a single host's start runs by itself, while no other process of it runs.
+"""The steps by which a single host's start recovers its database, while nothing else of it runs.
 
-It chooses among the steps that `objstore rebuild` and `objstore reconcile` take, and never one that
-would need `--discard`. A database is deleted only once its replacement is verified.
+They are those of `objstore rebuild` and `objstore reconcile`, and none needs `--discard`. A
+database is deleted only once its replacement is verified.
 """
 
 from __future__ import annotations
@@ -11,7 +11,7 @@ import logging
 import shlex
 import shutil
 import subprocess
-from collections.abc import Callable, Iterator, Sequence
+from collections.abc import Callable, Iterator
 from contextlib import contextmanager, suppress
 from dataclasses import replace
 from pathlib import Path
@@ -26,24 +26,23 @@ from objstore_core.base.errors import BackupError, ConfigurationError, StoreErro
 from objstore_core.base.wording import counted
 from objstore_features.backup import reconcile, scratch
 from objstore_features.events.recovery import restore_queue
+from objstore_site.embedded import postgres_failure
 from objstore_site.embedded.servers import LocalServers
 from objstore_site.home import location
 from objstore_site.home.directory import Home
-from objstore_site.preparation import host
-from objstore_site.recovery import comparison, last_changes, procedure, report
+from objstore_site.recovery import last_changes, procedure, report
 from objstore_site.schema import migrating
-from objstore_site.startup import database_files
+from objstore_site.startup import database_files, refusals
+from objstore_site.startup.facts import Comparison, Facts, LiveCopy, Server
+from objstore_site.startup.planning import Step, decide
 from storage_nodes.journal.files import ENOUGH
 from storage_nodes.journal.rebuild import history
 from storage_nodes.journal.rebuild.directories import open_all
 from storage_nodes.journal.rebuild.rebuilding import rebuild
 from storage_nodes.journal.rebuild.report import Report
-from storage_nodes.node import history_mark
 
 log = logging.getLogger("objstore_site.recovery.automatic")
 
-# In the marker of a copied database that could not be rebuilt yet.
-_COMPARED = "compared"
 _AUDIT = "INSERT INTO audit (actor, action, subject, detail) VALUES ('start', %s, 'automatic', %s)"
 _IS_IN_USE = """
 SELECT FROM pg_stat_activity WHERE datname = current_database() AND pid <> pg_backend_pid()
@@ -52,57 +51,44 @@ SELECT FROM pg_stat_activity WHERE datname = current_database() AND pid <> pg_ba
 
 
 class Recovery:
-    """One run. `drives` are the paths of this store's drives that respond."""
+    """The embedded PostgreSQL is stopped before and after each step."""
 
-    def __init__(self, config: Config, drives: Sequence[Path], say: Callable[[str], None]) -> None:
-        self._config, self._drives, self._say = config, drives, say
-        self._home = Home(config.home)
-        self._is_embedded = host.is_embedded(config, config.database.url)
-        self._copied = config.home / database_files.COPIED_FILE
-        self._is_new_copy = self._copied.exists() and self._copied.read_text() != _COMPARED
+    def __init__(self, config: Config, facts: Facts, say: Callable[[str], None]) -> None:
+        self._config, self._facts, self._say = config, facts, say
+        self._home, self._drives = Home(config.home), facts.present
+        self._is_embedded = facts.database.server is Server.EMBEDDED
 
-    def run(self, damage: str = "") -> None:
-        """`damage` says why the embedded database cannot be used.
+    def take(self, step: Step) -> Facts:
+        """Raises `ConfigurationError` if the store is left without a database.
 
-        Raises `ConfigurationError` if the store is left without a database. If the database merely
-        stays as it was, a notice says why.
+        If a merge leaves the database as it was, a notice says why.
         """
         data = self._home.database
         for former in sorted(data.parent.glob(f"{data.name}.before-recovery-*")):
             self._release(former, is_verified=False)
-        if not damage:
-            try:
-                self._recover()
-            except Exception as error:
-                if not (self._is_embedded and database_files.shows_damage(str(error))):
-                    raise
-                damage = " ".join(str(error).split())
-        if damage:
-            self._replace_damaged(damage)
-        if self._is_new_copy and self._drives and self._copied.exists():
-            self._copied.write_text(_COMPARED)
+        {
+            Step.REBUILD: self._rebuild_missing,
+            Step.REPLACE_DAMAGED: self._replace_damaged,
+            Step.REPLACE_LIVE_COPY: self._replace_copy,
+            Step.MERGE: self._merge_and_mark,
+        }[step]()
+        return self._facts
+
+    def _rebuild_missing(self) -> None:
+        with self._database():
+            self._rebuild("The database is missing.")
+
+    def _merge_and_mark(self) -> None:
+        self._merge()
+        if self._facts.database.live_copy is LiveCopy.NEW:
+            database_files.mark(self._home, LiveCopy.MERGED)
             self._say("The database is a copy of a running one. The next start tries a rebuild.")
 
-    def _recover(self) -> None:
-        with self._database() as connection:
-            if comparison.is_database_empty(connection):
-                if host.needs_recovery(self._config, connection, self._drives):
-                    self._rebuild("The database is missing.")
-                return
-            is_replaceable = self._copied.exists() and self._journal_all(connection)
-            is_needed = host.needs_recovery(self._config, connection, self._drives)
-            is_needed |= self._is_new_copy and host.is_alone(self._config)
-        if not (is_replaceable and self._replace_copy()) and is_needed and self._drives:
-            self._merge()
-
-    def _journal_all(self, connection: Connection) -> bool:
-        """Whether the journal now has everything that the copied database has."""
-        if not host.is_alone(self._config):
-            return False
-        return last_changes.complete_journal(connection, open_all(self._drives)[0])
-
-    def _replace_copy(self) -> bool:
+    def _replace_copy(self) -> None:
         """PostgreSQL cannot tell whether files that were copied one by one fit together."""
+        with self._database() as connection:
+            if not last_changes.complete_journal(connection, open_all(self._drives)[0]):
+                return
         former = database_files.set_aside(self._home, "before-recovery")
         try:
             with self._database():
@@ -111,17 +97,13 @@ class Recovery:
             log.exception("The copied database could not be rebuilt, so it is used as it is")
             shutil.rmtree(self._home.database)
             former.rename(self._home.database)
-            return False
+            return
         self._release(former, is_verified=not (result.versions_unreadable or result.gaps))
-        return True
 
-    def _replace_damaged(self, damage: str) -> None:
-        recorded = location.newest(self._drives)
-        if (recorded and recorded.has_other_hosts) or not history.find(open_all(self._drives)[0]):
-            raise ConfigurationError(
-                f"The database is damaged, and the drives here cannot replace it: {damage}"
-                " Make all drives available, move it away, and run `objstore rebuild`."
-            )
+    def _replace_damaged(self) -> None:
+        damage = self._facts.database.damage
+        if not history.find(open_all(self._drives)[0]):
+            raise ConfigurationError(refusals.of_damage(damage).message)
         former = database_files.set_aside(self._home, "damaged")
         self._say(f"The damaged database is kept in {former}. {damage}")
         with self._database():
@@ -144,7 +126,10 @@ class Recovery:
             raise ConfigurationError(
                 f"{cause} It cannot be rebuilt safely. {error.message} The command is `{command}`."
             ) from None
-        self._copied.unlink(missing_ok=True)
+        database_files.mark(self._home, LiveCopy.NO)
+        self._facts = self._facts.with_database(
+            exists=True, damage="", live_copy=LiveCopy.NO, comparison=Comparison.MATCHES
+        )
         self._say(
             f"{cause} Rebuilt it from {counted(result.drives_found, 'drive')}, with"
             f" {counted(result.rows['version'], 'version')}, up to {result.reached}."
@@ -154,9 +139,8 @@ class Recovery:
         return result
 
     def _accepts_gaps(self) -> bool:
-        """In a copy, a drive that was copied late knows of journal files that came too late."""
-        marks = (path / history_mark.FILE for path in self._drives)
-        if not (self._is_new_copy or any(map(database_files.was_copied, marks))):
+        """Whether the journal may end early, and has no hole that a missing drive could fill."""
+        if not decide(self._facts).accepts_short_journal:
             return False
         directories = open_all(self._drives)[0]
         recorded, journal = location.newest(self._drives), history.find(directories)
@@ -175,7 +159,7 @@ class Recovery:
                 connection.execute(_AUDIT, ("cluster.reconcile", json.dumps({"gaps": result.gaps})))
         except Exception as error:
             self._release(former, is_verified=True)  # the transaction has changed nothing
-            if self._is_embedded and database_files.shows_damage(str(error)):
+            if self._is_embedded and postgres_failure.damage_in(error):
                 raise
             log.exception("The automatic recovery failed")
             self._post_refusal(error.message if isinstance(error, StoreError) else f"{error}.")

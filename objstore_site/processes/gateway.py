@@ -36,7 +36,7 @@ from objstore_core.base.proxies import behind_proxies
 from objstore_core.base.tls import server_context
 from objstore_site.processes import listeners
 from objstore_site.processes.usable import refuse_unusable_sftp
-from objstore_site.system import privileges
+from objstore_site.system import exit_codes, privileges
 
 log = logging.getLogger("objstore.gateway")
 
@@ -56,6 +56,7 @@ _LOOK_EVERY_S = 0.1
 _TURN_S = 0.0005
 # The exit code of a worker that could not start. When none ever could, the gateway ends.
 _CANNOT_START = 3
+_NO_SERVER = exit_codes.ExitCode.SERVER_UNAVAILABLE
 # The exit code of an idle worker of a server that starts on demand. The others follow at once,
 # unless a client has come meanwhile; then it is replaced after `SETTLED_AFTER_S`.
 _IDLE = 4
@@ -201,8 +202,8 @@ class _Parent:
             if is_alone:
                 self._stop()
             return
-        if code == _CANNOT_START and is_alone and not self._has_served:
-            self._status = 1
+        if code in (_CANNOT_START, _NO_SERVER) and is_alone and not self._has_served:
+            self._status = code if code == _NO_SERVER else 1
             self._stop()
             return
         told = {"worker": pid, "code": code, "again_after_s": wait}
@@ -313,9 +314,9 @@ async def _serve(config: Config, listener: _Listener, application: Any) -> int:
     except ConfigurationError as error:
         log.error("the gateway cannot start: %s", error.message)
         return _CANNOT_START
-    except Exception:
+    except Exception as error:
         log.exception("the gateway cannot start")
-        return _CANNOT_START
+        return _NO_SERVER if exit_codes.of(error) is _NO_SERVER else _CANNOT_START
     if hasattr(application, "listen"):  # it has a protocol other than HTTP
         connections, servers = await application.listen(listener.sockets, listener.idle)
     else:

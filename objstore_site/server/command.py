@@ -14,7 +14,6 @@ from pathlib import Path
 from objstore_core.base import notices
 from objstore_core.base.config import (
     apply_flags,
-    change_environment,
     config,
     environment,
     make_path_absolute,
@@ -32,10 +31,13 @@ from objstore_site.local import __main__ as local
 from objstore_site.processes import listeners
 from objstore_site.server import config_file, directories, flags, free_ports, layout, sftp, volume
 from objstore_site.server.flags import build_parser
-from objstore_site.startup import copies, missing_home
+from objstore_site.startup.execution import require_plan
+from objstore_site.startup.facts import Invocation
+from objstore_site.startup.gathering import gather
 from objstore_site.supervision.terminal import Terminal
 from objstore_site.system.complaint import Complaint
 from storage_nodes.volumes import probe
+from storage_nodes.volumes.volume import Capabilities
 
 __all__ = ["build_parser", "configure", "main"]
 
@@ -59,7 +61,7 @@ def main(enter_volume: EnterVolume | None = None) -> int:
     try:
         for variable in brokers.path_variables(variables.gather(environment())):
             make_path_absolute(variable)
-        drives = configure(sys.argv[1:], environment(), terminal, enter_volume)
+        invocation = _configure(sys.argv[1:], environment(), terminal, enter_volume)
     except Complaint as why:
         terminal.complain(str(why))
     except ConfigurationError as why:
@@ -67,10 +69,10 @@ def main(enter_volume: EnterVolume | None = None) -> int:
     except OSError as why:
         terminal.complain(f"{why.filename or 'The data directory'} cannot be used: {why.strerror}.")
     else:
-        sys.argv[1:] = map(str, drives)
+        sys.argv[1:] = map(str, invocation.drives)
         # `prepare_store` reads it too, in another directory.
         make_path_absolute("MINIO_CONFIG_ENV_FILE")
-        return local.main()
+        return local.main(invocation)
     return 1
 
 
@@ -81,6 +83,15 @@ def configure(
     enter_volume: EnterVolume | None = None,
 ) -> list[Path]:
     """Install the settings, prepare the home, and return the drives."""
+    return list(_configure(argv, inherited, terminal, enter_volume).drives)
+
+
+def _configure(
+    argv: list[str],
+    inherited: Mapping[str, str],
+    terminal: Terminal,
+    enter_volume: EnterVolume | None,
+) -> Invocation:
     minio = variables.gather(inherited)
     arguments, ours = _parse(argv, minio)
     named = directories.expand(arguments.directories or minio.get("MINIO_VOLUMES", "").split())
@@ -96,10 +107,12 @@ def configure(
     apply_flags(_translate(arguments, minio) | ours)
     responsive = probe.responsive(drives)
     recorded = location.newest([home, *responsive])
-    _require_certificate(arguments, recorded)
-    copies.refuse_shared_servers(config())
-    missing_home.check(config(), copies.own_drives(home, drives))
-    buckets, skipped = contents.survey(probe.responsive(named), home)
+    certificates = _require_certificate(arguments, recorded)
+    invocation = Invocation(command="server", drives=tuple(drives), certificates=certificates)
+    facts = gather(config(), invocation)
+    # What the volume allows depends on the user, which `enter_volume` may change.
+    require_plan(facts.with_database(capabilities=Capabilities()) if enter_volume else facts)
+    buckets, skipped = contents.survey(probe.responsive(named), home, drives)
     apply_flags(_default_buckets(minio, [*buckets, *record.pending_buckets(home)]))
     if membership.read(home) is None:  # other hosts know the ports of a cluster's host
         apply_flags(free_ports.choose(config()))
@@ -107,13 +120,14 @@ def configure(
     _report_defaults(terminal, arguments, drives)
     if enter_volume is not None:
         enter_volume(home, responsive)
+        require_plan(gather(config(), invocation))
     # Drives without their home are no new store: with its keys back, it may need DATABASE_URL.
     is_home_lost = directories.any_formatted(responsive) and not config().nodes.key_file.exists()
     is_home_lost = is_home_lost and not (recorded and recorded.ignores_variables)
     volume.prepare(Home(home), buckets, is_filtered=is_filtered and not is_home_lost)
-    if not drives:
+    if not drives or (arguments.erasure_coding and not facts.invocation.drives):
         layout.choose(config(), wants_erasure_coding=arguments.erasure_coding)
-    return drives
+    return invocation
 
 
 def _parse(
@@ -235,12 +249,10 @@ def _certificate(named: Path | None) -> dict[str, RawValue]:
     return {f"OBJSTORE_TLS_{kind}_FILE": RawValue(str(f), str(f)) for kind, f in files.items()}
 
 
-def _require_certificate(arguments: argparse.Namespace, recorded: location.Location | None) -> None:
-    """Plain HTTP must not follow from a volume of certificates that is missing."""
+def _require_certificate(arguments: argparse.Namespace, recorded: location.Location | None) -> str:
+    """The certificate's directory. Plain HTTP must not follow from a volume that is missing."""
     if config().tls.cert_file:
-        directory = arguments.certs_dir or _default_certificates()
-        change_environment({location.CERTIFICATES_VARIABLE: str(directory or "")})
-        return
+        return str(arguments.certs_dir or _default_certificates() or "")
     if recorded is None:  # releases up to 0.4.0 recorded only the address
         last = listeners.read(config(), "gateway")
         former = "~/.minio/certs" if last and last.url.startswith("https:") else ""
@@ -254,6 +266,7 @@ def _require_certificate(arguments: argparse.Namespace, recorded: location.Locat
         )
         notices.post(config().home, notices.START, notices.Notice(reason))
         raise Complaint(reason)
+    return ""
 
 
 def _authorities(named: Path | None) -> dict[str, RawValue]:

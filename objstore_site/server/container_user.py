@@ -30,7 +30,7 @@ def account_for(home: Path) -> Account:
 def hand_over(home: Path, drives: Sequence[Path], account: Account) -> None:
     """Give the store's own files to the account. Other programs' files keep their owner."""
     # A drive is not created here: a missing one may be a disk that is not mounted.
-    for directory in (*(drive.parent for drive in drives), home):
+    for directory in (*(drive.parent for drive in drives if drive.name == contents.DRIVE), home):
         with suppress(OSError):  # some file systems refuse chown, and let everyone write
             directory.mkdir(parents=True, exist_ok=True)
             if not directory.stat().st_mode & stat.S_IWOTH and directory != Path("/"):

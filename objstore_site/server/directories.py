@@ -6,9 +6,11 @@ import errno
 import os
 import re
 from collections.abc import Mapping, Sequence
+from itertools import chain
 from pathlib import Path
 
 from objstore_site.home import contents, location
+from objstore_site.server import survivors
 from objstore_site.system.complaint import Complaint
 from storage_nodes.volumes import probe
 from storage_nodes.volumes.mounts import is_on_empty_disk
@@ -56,15 +58,17 @@ def layout(directories: Sequence[Path], home: Path | None) -> tuple[Path, list[P
     """The home, and the drives outside it. Changes nothing."""
     failures = _failures(directories)
     usable = [one for one in directories if one not in failures]
-    formatted = location.formatted(one / _DRIVE for one in usable if one / _DRIVE not in failures)
+    homes = [*usable, *([home] if home else ())]
+    found = {one: survivors.drives_in(one, homes) for one in usable if one / _DRIVE not in failures}
+    formatted = [drive for drives in found.values() for drive in drives]
     if (failed := [one for one in directories if one in failures]) and not (formatted or home):
-        raise Complaint(f"{failed[0]} cannot be used: {failures[failed[0]]}.")
-    for directory in (*usable, *([home] if home else ())):
+        raise Complaint(f"{failed[0]} cannot be used: {probe.describe(failures[failed[0]])}.")
+    for directory in homes:
         for place in (directory, *directory.parents):
             if os.path.lexists(place / ".minio.sys"):
                 raise _minio_refusal(place)
     first = directories[0]
-    is_one_of_several = first / _DRIVE in failures or os.path.exists(first / _DRIVE)
+    is_one_of_several = formatted or first / _DRIVE in failures or os.path.exists(first / _DRIVE)
     if len(directories) == 1 and home in (None, first) and not is_one_of_several:
         # Earlier releases dropped whitespace at the end of the path.
         for existing in (first, Path(str(first).rstrip())):
@@ -73,46 +77,56 @@ def layout(directories: Sequence[Path], home: Path | None) -> tuple[Path, list[P
         _require_unused(first)
         contents.refuse_name_clashes(first)
         return first, []
-    for directory in usable:
-        if directory / _DRIVE not in failures and not os.path.exists(directory / _DRIVE):
-            _require_unused(directory)
+    recorded = location.newest(formatted)
+    others = [one for one in found if not (found[one] or os.path.exists(one / _DRIVE))]
+    if formatted and (own := survivors.home_among(others, recorded)) and home in (None, own):
+        home, directories = own, [one for one in directories if one != own]
+    for directory in others:
+        if directory in directories:
+            _require_unused(directory, allows_remains=bool(home or formatted))
     home = home or _find_home(directories, failures, formatted)
-    return home, [one / _DRIVE for one in directories]
+    drives = (found.get(one) or [survivors.former_drive(one, recorded)] for one in directories)
+    return home, list(chain.from_iterable(drives))
 
 
-def _failures(directories: Sequence[Path]) -> dict[Path, str]:
+def _failures(directories: Sequence[Path]) -> dict[Path, int]:
     """Of the directories and their drives. One whose drive and home both fail has failed too."""
-    found = probe.failures(one / name for one in directories for name in ("", _DRIVE, _HOME))
+    found = probe.errors(one / name for one in directories for name in ("", _DRIVE, _HOME))
     both = (one for one in directories if one / _DRIVE in found and one / _HOME in found)
     return {one: found[one / _HOME] for one in both} | found
 
 
 def _find_home(
-    directories: Sequence[Path], failures: Mapping[Path, str], formatted: Sequence[Path]
+    directories: Sequence[Path], failures: Mapping[Path, int], formatted: Sequence[Path]
 ) -> Path:
     """The existing home, or where a new or rebuilt one belongs."""
     usable = [one for one in directories if one not in failures]
     homes = [one / _HOME for one in usable if os.path.exists(one / _HOME)]
-    if len({location.cluster_of(one / "keys" / "node.key") or one for one in homes}) > 1:
+    if len({location.cluster_of(one / "keys" / "node.key") for one in homes} - {None}) > 1:
         raise Complaint(f"{homes[0].parent} and {homes[1].parent} belong to different stores.")
     if homes:  # two, if a failed disk has come back after its home was rebuilt on another
-        return max(homes, key=lambda one: found.generation if (found := location.read(one)) else -1)
-    if not any(os.path.exists(one / _DRIVE) for one in usable if one / _DRIVE not in failures):
+        return max(homes, key=_recency)
+    responsive = (one / _DRIVE for one in usable if one / _DRIVE not in failures)
+    if not (formatted or any(map(os.path.exists, responsive))):
         return directories[0] / _HOME
     former = _former_directory(directories, formatted)
     if former is None:
-        raise Complaint(
-            f"These are drives of a store, but none has its {_HOME}. Mount the missing directory,"
-            " or name the home with --home."
-        )
+        raise survivors.without_home(directories, formatted, location.newest(formatted))
     if former not in failures:
         return former / _HOME
-    if failures[former] != os.strerror(errno.EIO):
+    beside = [drive.with_name(_HOME) for drive in formatted if drive not in directories]
+    if failures[former] != errno.EIO or not beside:
         raise Complaint(
-            f"{former} has the store's home, and cannot be used: {failures[former]}. If that disk"
-            f" is lost, start with `--home {formatted[0].with_name(_HOME)}`."
+            f"{former} has the store's home, and cannot be used:"
+            f" {probe.describe(failures[former])}. If that disk is lost, start with"
+            f" `--home {beside[0] if beside else 'DIRECTORY'}`."
         )
-    return formatted[0].with_name(_HOME)
+    return beside[0]
+
+
+def _recency(home: Path) -> tuple[int, bool]:
+    recorded = location.read(home)
+    return recorded.generation if recorded else -1, contents.holds_store(home)
 
 
 def _former_directory(directories: Sequence[Path], formatted: Sequence[Path]) -> Path | None:
@@ -126,7 +140,9 @@ def _former_directory(directories: Sequence[Path], formatted: Sequence[Path]) ->
     if was[0] in directories:
         return was[0]
     # The disks have other paths now, so only a mount shows that the empty one is really new.
-    empty = probe.responsive(one for one in directories if one / _DRIVE not in formatted)
+    empty = probe.responsive(
+        one for one in directories if not any(drive.is_relative_to(one) for drive in formatted)
+    )
     had_own_disk = any(one.mount != recorded.home.mount for one in recorded.drives.values())
     return next((one for one in empty if not had_own_disk or is_on_empty_disk(one, None)), None)
 
@@ -136,16 +152,17 @@ def any_formatted(drives: Sequence[Path]) -> bool:
     return any(os.path.exists(drive / _DRIVE_IDENTITY) for drive in drives)
 
 
-def _require_unused(directory: Path) -> None:
+def _require_unused(directory: Path, *, allows_remains: bool = False) -> None:
+    """With `allows_remains`, it may have what a failed first start has left."""
     try:
-        names = os.listdir(directory)
+        os.listdir(directory)
     except FileNotFoundError:
         return
     except OSError as error:
         raise Complaint(f"{directory} cannot be used: {error.strerror}.") from None
     if place := contents.find_minio_data(directory):
         raise _minio_refusal(place)
-    if _DRIVE_IDENTITY in names or contents.is_home(directory):
+    if contents.holds_store(directory) or (contents.is_home(directory) and not allows_remains):
         raise Complaint(
             f"{directory} is not empty: it belongs to a store that was started with other"
             " directories. Start that store as before, or name unused directories."

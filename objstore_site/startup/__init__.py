@@ -1,1 +1,1 @@
-"""What a start checks and repairs on disk, without a database."""
+"""A start gathers facts (`gathering`), decides (`planning`) and acts (`execution`)."""

@@ -1,58 +1,62 @@
-"""Recognizes an embedded database that is damaged, or was copied while its server ran."""
+"""Recognizes an embedded database that is incomplete or a live copy, and sets one aside."""
 
 from __future__ import annotations
 
 import ctypes
 import os
-import re
 import struct
+from contextlib import suppress
 from pathlib import Path
 
 from objstore_core.base import clock
 from objstore_core.base.io.files import replace_durably
 from objstore_site.home import database_path
 from objstore_site.home.directory import Home
+from objstore_site.startup.facts import LiveCopy
 
 # In the home, until a recovery has dealt with the copy.
 COPIED_FILE = "postgresql.copied"
-_DAMAGE = re.compile(
-    "could not locate (a valid|required) checkpoint|could not find the database system"
-    "|incorrect checksum in control file|invalid page in block|page verification failed"
-    "|is not a valid data directory|WAL contains references to invalid pages"
-    "|could not access status of transaction|xlog flush request|contains invalid data"
-    "|contains incorrect checksum|has wrong magic|could not find redo location"
-    r"|could not read (file|block) .*: read (only )?\d+ of"
-    r'|could not open file "(base|global)/[^"]*": No such file|subdirectory "base/\d+" is missing'
-)
-_NOT_DAMAGE = re.compile("Permission denied|No space left|Read-only file|Too many open|quota")
+_MERGED = b"compared"
 _AT_FDCWD, _STATX_BTIME, _BTIME_OFFSET = -100, 0x800, 80
 # PostgreSQL creates its pid file within this time of the start that the file records.
 _START_S = 2
 
 
-def shows_damage(message: str) -> bool:
-    """Whether an error of PostgreSQL means that its files are damaged or incomplete."""
-    return bool(_DAMAGE.search(message)) and not _NOT_DAMAGE.search(message)
-
-
 def is_incomplete(data: Path) -> bool:
     """Whether the directory has part of a database, with which no server can start."""
-    return (data / "base").is_dir() and not (data / "PG_VERSION").exists()
+    return os.path.isdir(data / "base") and not os.path.exists(data / "PG_VERSION")
 
 
-def note_if_copied(home: Home) -> bool:
-    """Whether the files were copied from a server that had not stopped, and so may not agree.
-
-    The answer is recorded, because starting the server removes the evidence.
-    """
-    pid_file, marker = home.database / "postmaster.pid", home.path / COPIED_FILE
+def is_private(data: Path) -> bool:
+    """Whether the directory exists, with an owner and a mode that PostgreSQL can accept."""
     try:
-        started = int(pid_file.read_bytes().splitlines()[2])
-    except (OSError, ValueError, IndexError):
-        return marker.exists()
-    if min(map(_created, (pid_file, home.database / "global/pg_control"))) > started + _START_S:
-        replace_durably(marker, "")
-    return marker.exists()
+        found = data.stat()
+    except OSError:
+        return False
+    is_owned = found.st_uid == os.geteuid() if os.geteuid() else found.st_uid != 0
+    return is_owned and not found.st_mode & 0o027
+
+
+def live_copy(home: Home) -> LiveCopy:
+    """Whether the files were copied from a server that had not stopped, and so may not agree."""
+    files = (home.database / "postmaster.pid", home.database / "global/pg_control")
+    with suppress(OSError, ValueError, IndexError):
+        started = int(files[0].read_bytes().splitlines()[2])
+        if min(map(_created, files)) > started + _START_S:
+            return LiveCopy.NEW
+    try:
+        is_merged = (home.path / COPIED_FILE).read_bytes() == _MERGED
+    except OSError:
+        return LiveCopy.NO
+    return LiveCopy.MERGED if is_merged else LiveCopy.NEW
+
+
+def mark(home: Home, state: LiveCopy) -> None:
+    """Record the state for later starts."""
+    if state is LiveCopy.NO:
+        (home.path / COPIED_FILE).unlink(missing_ok=True)
+    else:
+        replace_durably(home.path / COPIED_FILE, _MERGED if state is LiveCopy.MERGED else b"")
 
 
 def was_copied(file: Path) -> bool:

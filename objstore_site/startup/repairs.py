@@ -10,8 +10,8 @@ from pathlib import Path
 
 from objstore_site.embedded.postgres_lock import DataDirectoryLock
 from objstore_site.home import ownership
+from objstore_site.home.contents import KEYS_FILE
 from objstore_site.home.directory import Home
-from objstore_site.startup.missing_home import KEYS_FILE
 from objstore_site.system import privileges
 from storage_nodes.formats.shard_name import BACKUPS, JOURNAL, SHARDS
 

@@ -10,28 +10,24 @@ from time import monotonic
 
 from objstore_core.base.config import Config
 from objstore_site.home import location
+from objstore_site.startup.planning import StartPlan
 from storage_nodes.node.disk import OwnedFd
 from storage_nodes.volumes import mounts
 
-# In `run`, while a drive is missing, and while an empty disk in its place cannot be formatted.
-MISSING_FILE, RETRY_FILE = "drives-missing", "drives-retry"
 _FIRST_RETRY_S, _LAST_RETRY_S = 5.0, 300.0
 
 
 class Watcher:
-    """The runner asks it whenever it is awake anyway."""
+    """The runner asks it whenever it is awake anyway. `unfinished` is what is left of the plan."""
 
-    def __init__(self, config: Config) -> None:
+    def __init__(self, config: Config, unfinished: StartPlan) -> None:
+        self.unfinished = unfinished
         self._home = config.home
         self._files = [config.crypto.master_key_file, config.nodes.key_file]
         self._table = OwnedFd(os.open(mounts.TABLE, os.O_RDONLY))
         self._poller = select.poll()
         self._poller.register(self._table.fd, select.POLLPRI)
         self._retry_s, self._retried = _FIRST_RETRY_S, monotonic()
-        self.accept_current_state()
-
-    def accept_current_state(self) -> None:
-        """After the start's own preparation, which changes these files too."""
         self._mounts, self._times = self._drive_mounts(), self._modified()
 
     def has_changed(self) -> bool:
@@ -41,13 +37,13 @@ class Watcher:
             self._mounts, self._retry_s = self._drive_mounts(), _FIRST_RETRY_S
         self._times = self._modified()
         # A new file system may have the device and the options of the former one.
-        may_be_new = has_mounted and (self._home / "run" / MISSING_FILE).exists()
+        may_be_new = has_mounted and bool(self.unfinished.missing or self.unfinished.replaced)
         return may_be_new or before != (self._mounts, self._times) or self._is_retry_due()
 
     def _is_retry_due(self) -> bool:
         """A fresh file system often gets its owner only after it is mounted."""
         is_early = monotonic() < self._retried + self._retry_s
-        if is_early or not (self._home / "run" / RETRY_FILE).exists():
+        if is_early or not self.unfinished.replaced:
             return False
         self._retry_s, self._retried = min(2 * self._retry_s, _LAST_RETRY_S), monotonic()
         return True

@@ -57,6 +57,8 @@ class Child:
     workers: frozenset[int] = frozenset()
     # Whether it ends idle workers on purpose. It replaces only those that died.
     may_shrink: bool = False
+    # Of its last death; negative for a signal.
+    exit_code: int | None = None
 
     def shorten_log(self, most: int = LOG_KEPT) -> None:
         """Shorten the log of the process while it runs."""
@@ -90,7 +92,7 @@ class Child:
         if code is None:
             return None
         self._kill_group()
-        self.process = None
+        self.process, self.exit_code = None, code
         if monotonic() - self.started_at > SETTLED_AFTER_S:
             self.deaths = 0
         self.start_again_at = monotonic() + self.backoff_s()

@@ -27,6 +27,7 @@ from objstore_core.base.config import Config, config
 from objstore_core.base.db.pools import MISC, Lanes
 from objstore_core.base.errors import StoreError
 from storage_nodes.cluster.marking import Marker
+from storage_nodes.cluster.replacement import REPLACED
 from storage_nodes.node.keyfile import NodeKey, load
 from storage_nodes.stores.http import HttpNode
 
@@ -61,9 +62,9 @@ _GONE = "SELECT drives_gone(%s, %s)"
 _OWE = "SELECT owe_repairs(%s, %s)"
 _LOST = "SELECT id FROM drive WHERE state IN ('gone', 'removed')"
 _REMOVE_REPLACED = """
-    UPDATE drive d SET state = 'removed'
+    UPDATE drive d SET state = 'removed', reason = %s
      WHERE state = 'gone'
-       AND EXISTS (SELECT FROM drive new WHERE new.id > d.id AND new.state = 'active'
+       AND EXISTS (SELECT FROM drive new WHERE new.state = 'active'
                       AND (new.node_id, new.path) = (d.node_id, d.path))
        AND NOT EXISTS (SELECT FROM segment WHERE state <> 'dead' AND drives @> ARRAY[d.id])
        AND NOT EXISTS (SELECT FROM drive_coverage WHERE drive_id = d.id AND state <> 'covered')
@@ -183,7 +184,7 @@ class Health:
             self._owe_at = monotonic() + _OWE_EVERY_S
             self._owe_after = _LEAST if lost else None
         if lost:
-            await self._lanes.fetch(MISC, _REMOVE_REPLACED, writes=True)
+            await self._lanes.fetch(MISC, _REMOVE_REPLACED, (REPLACED,), writes=True)
         self._lost = lost
         await self._owe_repairs()
         topology = set(await self._lanes.fetch(MISC, _TOPOLOGY))

@@ -10,12 +10,14 @@ import os
 from pathlib import Path
 
 from django.db import transaction
+from django.db.models import QuerySet
 
 from objstore_core.base.config import config
 from objstore_core.base.errors import InvalidRequest
 from objstore_core.django_helpers import statements
 from objstore_core.tenants import audit
 from storage_nodes.cluster import registration
+from storage_nodes.history_models import DriveCoverage
 from storage_nodes.models import Drive
 from storage_nodes.node.identity import DriveRefused, format_drive
 from storage_nodes.volumes import probe
@@ -41,6 +43,34 @@ def replace(lost: Drive, *, actor: str) -> Drive:
         Drive.objects.filter(pk=new.pk).update(weight=lost.weight)
         audit.record(actor, "drive.replace", str(lost.pk), path=lost.path, by=new.pk)
     return new
+
+
+def was_replaced(drive: Drive) -> bool:
+    """Whether it is out of service only because another drive was put in its place."""
+    if drive.state not in (Drive.State.GONE, Drive.State.REMOVED) or drive.draining:
+        return False
+    # If it has changes that the database lacks, an operator has given those up by removing it.
+    in_doubt = DriveCoverage.objects.filter(drive=drive).exclude(state=DriveCoverage.State.COVERED)
+    if drive.state == Drive.State.REMOVED and in_doubt.exists():
+        return False
+    return drive.reason == REPLACED or _stand_ins(drive, drive.path).exists()
+
+
+@transaction.atomic
+def take_back(drive: Drive, path: Path, *, actor: str) -> None:
+    """Put a replaced drive that is at `path` again into service, in place of its stand-in."""
+    stand_ins = list(_stand_ins(drive, str(path)).values_list("pk", flat=True))
+    statements.rows("SELECT drives_gone(%s::integer[], '')", stand_ins)
+    Drive.objects.filter(pk__in=stand_ins).update(reason=REPLACED)
+    Drive.objects.filter(pk=drive.pk).update(
+        state=Drive.State.ACTIVE, path=str(path), reason="", gone_since=None
+    )
+    audit.record(actor, "drive.take_back", str(drive.pk), path=str(path), instead_of=stand_ins)
+
+
+def _stand_ins(drive: Drive, path: str) -> QuerySet[Drive]:
+    others = Drive.objects.filter(node=drive.node_id, path=path).exclude(pk=drive.pk)
+    return others.exclude(state=Drive.State.REMOVED)
 
 
 def require_local(drive: Drive) -> None:

@@ -27,7 +27,12 @@ def read(state: Path) -> list[Path]:
 
 def of_home(home: Path) -> list[Path]:
     """The paths recorded by all nodes of a home."""
-    return [path for file in sorted(home.glob(f"nodes/*/{_FILE}")) for path in read(file.parent)]
+    return [path for state in states(home) for path in read(state)]
+
+
+def states(home: Path) -> list[Path]:
+    """The state directories of a home's nodes that have such a record."""
+    return [file.parent for file in sorted(home.glob(f"nodes/*/{_FILE}"))]
 
 
 def record(state: Path, path: Path) -> None:

@@ -5,12 +5,18 @@ from __future__ import annotations
 import fcntl
 import os
 import re
+from contextlib import suppress
 from dataclasses import dataclass
 from pathlib import Path
 
+from storage_nodes.volumes import scratch
+
+FSTAB = Path("/etc/fstab")
 TABLE = Path("/proc/self/mountinfo")
 # These derive `f_fsid` from their UUID. Others use the device number, which a reboot may change.
 _STABLE_FSID = {"ext2", "ext3", "ext4", "btrfs", "zfs", "bcachefs", "tmpfs"}
+# A container engine binds these files from its own directory on the host's system disk.
+_SYSTEM_MOUNTS = {Path("/"), Path("/etc/hosts"), Path("/etc/hostname")}
 _NETWORK = {"nfs", "nfs4", "cifs", "smb3"}
 _XFS_IOC_FSGEOMETRY_V1, _XFS_GEOMETRY_BYTES, _XFS_UUID = 0x80705864, 112, slice(64, 80)
 
@@ -34,26 +40,50 @@ class Position:
     path: str
     mount: str
     inner: str
+    # These are empty and None if they are unknown.
+    file_system: str = ""
+    is_on_system_disk: bool | None = None
 
     @classmethod
     def of(cls, path: Path) -> Position:
         """Where the path is now, or would be if it were created."""
-        real = Path(os.path.realpath(path))
-        mount = mount_of(real, table())
-        return cls(str(real), str(mount.point), str(mount.root / real.relative_to(mount.point)))
+        real, mounts = Path(os.path.realpath(path)), table()
+        mount = mount_of(real, mounts)
+        inner = mount.root / real.relative_to(mount.point)
+        system = {mount_of(point, mounts).device for point in _SYSTEM_MOUNTS}
+        is_system = mount.device in system if mount.device else None
+        return cls(str(real), str(mount.point), str(inner), file_system_id(real), is_system)
 
     def is_unmounted(self) -> bool:
-        """Whether the path now leads to the directory below its former file system.
+        """Whether the path now leads to the directory below its former file system."""
+        return self.is_uncovered_at(Position.of(Path(self.path)))
 
-        In a container the path is a bind mount either way, but that of an unmounted disk shows the
-        host's mount point in its root.
-        """
-        now = Position.of(Path(self.path))
+    def is_uncovered_at(self, now: Position) -> bool:
+        """Whether `now` is a bare mount point, and neither this disk nor a new one."""
         if now.path != self.path:
             return False
         if len(now.mount) != len(self.mount):
             return len(now.mount) < len(self.mount)
-        return now.inner != self.inner and now.inner.endswith(self.inner.rstrip("/"))
+        if not now._root():
+            return False  # a whole file system is mounted there
+        # In a container, the path is a bind mount whether or not the host has mounted the disk.
+        if now.is_on_system_disk and self.is_on_system_disk is False:
+            return True
+        if now.inner == self.inner:
+            return False
+        is_other_file_system = self.file_system not in ("", now.file_system)
+        return is_other_file_system or not _are_siblings(self._root(), now._root())
+
+    def _root(self) -> tuple[str, ...]:
+        """The names of the directory that is mounted, within its file system."""
+        names = Path(self.inner).parts[1:]
+        return names[: len(names) - len(Path(self.path).relative_to(self.mount).parts)]
+
+
+def _are_siblings(one: tuple[str, ...], other: tuple[str, ...]) -> bool:
+    """Whether two directories differ as two volumes of a container engine do."""
+    differences = sum(left != right for left, right in zip(one, other, strict=False))
+    return len(one) == len(other) > 2 and one[0] == other[0] and differences == 1
 
 
 def table() -> list[Mount]:
@@ -81,12 +111,25 @@ def is_on_empty_disk(path: Path, before: Position | None) -> bool:
     place = mount.point
     try:
         for name in (*real.relative_to(place).parts, ""):
-            if set(os.listdir(place)) - {name, "lost+found"}:
+            if scratch.entries(place) - {name}:
                 return False
             place /= name
     except OSError as error:
         return isinstance(error, FileNotFoundError)
     return True
+
+
+def missing_from_fstab(path: Path) -> str:
+    """A mount point above the path that fstab lists, but that has nothing mounted."""
+    real = Path(os.path.realpath(path))
+    mounted = mount_of(real, table()).point
+    with suppress(OSError):
+        for fields in map(bytes.split, FSTAB.read_bytes().splitlines()):
+            if len(fields) > 2 and not fields[0].startswith(b"#"):
+                point = Path(_unescape(fields[1]))
+                if real.is_relative_to(point) and mounted in point.parents:
+                    return str(point)
+    return ""
 
 
 def file_system_id(path: Path) -> str:

@@ -19,7 +19,7 @@ from time import monotonic
 from objstore_core.base.config import change_environment, environment
 from storage_nodes.node.identity import IDENTITY
 
-HANGS = "It does not respond"
+HANGS = errno.ETIMEDOUT
 # Long enough for a hard disk to spin up.
 TIMEOUT_S = 15.0
 _TOGETHER_S = 1.0
@@ -29,8 +29,8 @@ _READ = {IDENTITY, "drives.json"}
 _VARIABLE = "STORE_HANGING_PATHS"
 
 
-def failures(paths: Iterable[Path]) -> dict[Path, str]:
-    """Why each of these paths cannot be used. One that does not exist is no failure."""
+def errors(paths: Iterable[Path]) -> dict[Path, int]:
+    """The errno of each path that cannot be used. One that does not exist is no failure."""
     remembered = json.loads(environment().get(_VARIABLE, "{}"))
     hanging = {path: until for path, until in remembered.items() if until > monotonic()}
     paths = list(dict.fromkeys(paths))
@@ -40,14 +40,24 @@ def failures(paths: Iterable[Path]) -> dict[Path, str]:
             found[path], hanging[str(path)] = HANGS, monotonic() + _REMEMBER_S
             change_environment({_VARIABLE: json.dumps(hanging)})
         elif number not in (0, errno.ENOENT):
-            found[path] = os.strerror(number)
+            found[path] = number
     return found
+
+
+def describe(error_number: int) -> str:
+    """A result of `errors` in words."""
+    return "It does not respond" if error_number == HANGS else os.strerror(error_number)
+
+
+def failures(paths: Iterable[Path]) -> dict[Path, str]:
+    """`errors` in words, for messages."""
+    return {path: describe(number) for path, number in errors(paths).items()}
 
 
 def responsive(paths: Iterable[Path]) -> list[Path]:
     """The paths that neither fail nor hang."""
     paths = list(paths)
-    failed = failures(paths)
+    failed = errors(paths)
     return [path for path in paths if path not in failed]
 
 

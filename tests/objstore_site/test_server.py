@@ -103,8 +103,8 @@ def test_children_in_another_directory_find_a_relative_file_of_variables(tmp_pat
     monkeypatch.chdir(tmp_path)
     monkeypatch.setenv("MINIO_CONFIG_ENV_FILE", "minio.env")
     monkeypatch.setattr(command.sys, "argv", ["objstore"])
-    monkeypatch.setattr(command, "configure", lambda *given: [])
-    monkeypatch.setattr(command.local, "main", lambda: 0)
+    monkeypatch.setattr(command, "_configure", lambda *given: command.Invocation())
+    monkeypatch.setattr(command.local, "main", lambda invocation: 0)
     command.main()
     monkeypatch.chdir("/")
     assert variables.gather(environment())["MINIO_DOMAIN"] == "a.test"

@@ -5,9 +5,12 @@ from uuid import uuid4
 
 from objstore_core.base.config import Config
 from objstore_site.home import location
+from objstore_site.home.contents import KEYS_FILE
 from objstore_site.home.drives import remember_drives
 from objstore_site.server import directories
-from storage_nodes.node import keyfile
+from objstore_site.startup.facts import Invocation
+from objstore_site.startup.gathering import gather
+from storage_nodes.node import added_drives, keyfile, one_drive
 from storage_nodes.node.identity import format_drive
 from storage_nodes.volumes.mounts import Position
 
@@ -20,9 +23,19 @@ def config_of(home, **variables):
     )
 
 
-def stopped_store(root, home=None, **recorded):
-    """Returns the home and the drives."""
-    home, drives = directories.layout([root / f"disk{number}" for number in range(3)], home)
+def facts_of(home, drives=(), **variables):
+    return gather(config_of(home, **variables), Invocation(command="server", drives=tuple(drives)))
+
+
+def with_keys(drives):
+    for drive in drives:
+        (drive / KEYS_FILE).touch()
+
+
+def stopped_store(root, home=None, *, disks=3, added=(), **recorded):
+    """Returns the home and the drives, of which the `added` ones come last."""
+    home, named = directories.layout([root / f"disk{number}" for number in range(disks)], home)
+    drives = [*(named or [one_drive.drive_path(home)]), *added]
     cluster = uuid4()
     keyfile.create(home / "keys" / "node.key", cluster)
     (home / "keys" / "master.key").write_text(os.urandom(32).hex())
@@ -35,7 +48,11 @@ def stopped_store(root, home=None, **recorded):
         format_drive(drive, cluster)
         (drive / "journal").mkdir()
         (drive / "journal" / "file").touch()
-    remember_drives(home, drives)
+    remember_drives(home, named) if named else one_drive.mark(home)
+    if added:
+        (home / "nodes" / "node-1").mkdir(parents=True)
+        added_drives.replace(home / "nodes" / "node-1", list(added))
+        recorded["added_drives"] = {"node-1": list(map(str, added))}
     current = location.Location(
         home=Position.of(home),
         database=Position.of(home / "postgresql"),

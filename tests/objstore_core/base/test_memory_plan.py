@@ -8,7 +8,7 @@ from objstore_core.base.config import SECTIONS, Config
 from objstore_core.base.errors import ConfigurationError
 from objstore_core.base.memory_plan import Layout, shares
 from objstore_core.base.settings.scaling import scaled_defaults
-from objstore_site.home.drives import prefers_threads
+from objstore_site.processes import job_runtime
 from objstore_site.processes.usable import refuse_unusable_settings
 
 MIB = 1 << 20
@@ -36,8 +36,8 @@ def test_a_small_budget_lowers_the_defaults_however_many_cores_there_are():
 
 
 def test_a_tiny_host_runs_its_jobs_without_celery(tmp_path):
-    assert prefers_threads(configured("512MiB", home=tmp_path))
-    assert not prefers_threads(configured("1GiB", home=tmp_path))
+    assert job_runtime.choose(configured("512MiB", home=tmp_path)) == "threads"
+    assert job_runtime.choose(configured("1GiB", home=tmp_path)) == "celery"
 
 
 def test_explicit_settings_win():

@@ -16,6 +16,7 @@ import redis
 
 from objstore_core.base.settings.redis_url import RedisAddress
 from objstore_site.embedded.postgres import EmbeddedPostgres, create_database, is_alive
+from objstore_site.embedded.postgres_failure import DatabaseDamaged
 from objstore_site.embedded.redis import EmbeddedRedis
 from objstore_site.home.directory import Home
 from objstore_site.system import privileges
@@ -72,10 +73,12 @@ def test_a_directory_somebody_broke_is_one_error_not_a_wait(place: Path) -> None
     server = _postgres(place)
     server.start()
     server.stop()
-    (place / "data" / "global" / "pg_control").unlink()
 
-    with pytest.raises(RuntimeError, match="ended with exit code"):
-        _postgres(place).start()
+    for pattern in ("pg_wal/0*", "global/pg_control"):
+        for file in (place / "data").glob(pattern):
+            file.unlink()
+        with pytest.raises(DatabaseDamaged, match="ended with exit code"):
+            _postgres(place).start()
 
 
 def test_a_surviving_redis_is_adopted(place: Path) -> None:

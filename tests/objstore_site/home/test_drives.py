@@ -18,7 +18,11 @@ from objstore_core.tenants.models import Audit, Tenant
 from objstore_site.home.directory import Home
 from objstore_site.home.drives import remembered_drives
 from objstore_site.hosts.consolidation import consolidate
-from storage_nodes.cluster import default_policy, expansion
+from objstore_site.preparation.actions import Actions
+from objstore_site.startup.facts import Invocation
+from objstore_site.startup.gathering import gather
+from objstore_site.startup.planning import Step
+from storage_nodes.cluster import default_policy, expansion, replacement
 from storage_nodes.models import DefaultPolicy, Drive, Node
 from storage_nodes.node import one_drive
 from storage_nodes.policy import policy
@@ -233,3 +237,42 @@ def test_a_start_that_adds_erasure_coding_announces_the_change(home, single):
     one_drive.unmark(home)
     prepare()
     assert "changes from rep-1" in Home(home).durability.read_text()
+
+
+def follow_disks():
+    """What a start does about the drives. Returns each drive's state, oldest first."""
+    actions, facts = Actions(config(), print), gather(config(), Invocation())
+    for step in (Step.REGISTER, Step.MATCH_DRIVES, Step.TAKE_BACK_DRIVES, Step.REPLACE_DRIVES):
+        facts = actions.take(step, facts)
+    return list(Drive.objects.order_by("pk").values_list("state", flat=True))
+
+
+@pytest.mark.parametrize("state", ["gone", "removed"])
+def test_a_replaced_drive_that_returns_is_taken_back(tmp_path, state):
+    prepare("a", "b")
+    lost = Drive.objects.get(path__endswith="/b")
+    (tmp_path / "b").rename("away")
+    replacement.replace(lost, actor="test")
+    Drive.objects.filter(pk=lost.pk).update(state=state, reason="")  # a rebuild drops the reason
+    assert follow_disks() == ["active", state, "active"]
+
+    (tmp_path / "b").rename("stand-in")
+    (tmp_path / "away").rename("b")
+
+    assert follow_disks() == follow_disks() == ["active", "active", "gone"]
+
+
+def test_a_drive_that_an_operator_removed_stays_removed():
+    prepare("a", "b")
+    Drive.objects.filter(path__endswith="/b").update(state="removed", gone_since=Now())
+
+    assert follow_disks() == ["active", "removed"]
+
+
+def test_a_drive_that_is_gone_need_not_be_named():
+    prepare("a", "b")
+    Drive.objects.filter(path__endswith="/b").update(state="gone")
+
+    prepare("a", "c")
+
+    assert registered() == ["a", "b", "c"]

@@ -7,8 +7,8 @@ import pytest
 from objstore_core.base import key_files
 from objstore_core.base.errors import ConfigurationError
 from objstore_core.base.key_files import Kind
+from objstore_site.home.contents import KEYS_FILE
 from objstore_site.keys import export_format, exporting, on_drives
-from objstore_site.startup.missing_home import KEYS_FILE
 from tests.support.stopped_store import PASSWORD, config_of, stopped_store
 
 

@@ -9,9 +9,10 @@ from objstore_core.base.errors import ConfigurationError
 from objstore_site.home import location
 from objstore_site.home.drives import remembered_drives
 from objstore_site.management.commands.rebuild import home_drives
-from objstore_site.startup import copies
+from objstore_site.startup import copies, layouts
+from objstore_site.startup.planning import Step, decide
 from tests.support.repository import REPOSITORY
-from tests.support.stopped_store import config_of, stopped_store
+from tests.support.stopped_store import config_of, facts_of, stopped_store, with_keys
 
 HOME = "disk0/objstore-home"
 
@@ -36,7 +37,10 @@ def test_the_drives_follow_the_home_even_if_one_is_missing(live, tmp_path, how, 
 
     assert home_drives(new / HOME) == drives_in(new)[:2]
     for _ in range(2):  # the first start fails later on
-        assert word in copies.settle(new / HOME)
+        facts = facts_of(new / HOME)
+        assert word in decide(facts).remarks[0]
+        if facts.corrected_layout:
+            layouts.record(facts)
         assert remembered_drives(new / HOME) == drives_in(new)
 
 
@@ -73,8 +77,18 @@ def test_a_copy_needs_a_database_server_of_its_own(tmp_path):
         copies.refuse_shared_servers(config_of(home, DATABASE_URL="postgresql://a:new@db/one"))
 
 
+def test_a_record_of_version_1_is_read_and_superseded(tmp_path):
+    shutil.copy(REPOSITORY / "tests" / "golden" / "location-1", tmp_path / location.FILE)
+    old = location.read(tmp_path)
+    assert (old.generation, old.home.mount, old.home.file_system) == (3, "/mnt/disk1", "")
+
+    location.write(tmp_path, [], location.Location(home=old.home, database=old.database))
+
+    assert (location.read(tmp_path).version, location.read(tmp_path).generation) == (2, 4)
+
+
 def test_the_golden_record_is_read_and_written_unchanged(tmp_path):
-    golden = REPOSITORY / "tests" / "golden" / "location-1"
+    golden = REPOSITORY / "tests" / "golden" / "location-2"
     shutil.copy(golden, tmp_path / location.FILE)
     (tmp_path / "drive").mkdir()
 
@@ -85,9 +99,9 @@ def test_the_golden_record_is_read_and_written_unchanged(tmp_path):
 
 @pytest.mark.parametrize(("how", "is_copy"), [(shutil.copytree, True), (shutil.move, False)])
 def test_a_new_home_on_copied_drives_is_a_copy(tmp_path, how, is_copy):
-    stopped_store(tmp_path / "live", tmp_path / "home")
+    with_keys(stopped_store(tmp_path / "live", tmp_path / "home")[1])
     how(tmp_path / "live", tmp_path / "new")
 
-    copies.settle(tmp_path, drives_in(tmp_path / "new"))
+    plan = decide(facts_of(tmp_path / "another", drives_in(tmp_path / "new")))
 
-    assert (tmp_path / "copy-of").exists() == is_copy
+    assert (Step.MARK_COPY in plan.steps) == is_copy

@@ -1,5 +1,6 @@
 """What a start makes of a home, a database or a certificate that is not there."""
 
+import errno
 import shutil
 import time
 from argparse import Namespace
@@ -12,10 +13,12 @@ from objstore_core.base.config import override
 from objstore_site.home import location
 from objstore_site.home.directory import Home
 from objstore_site.server import command, directories
-from objstore_site.startup import database_files, missing_home, repairs
+from objstore_site.startup import database_files, repairs
+from objstore_site.startup.execution import require_plan
+from objstore_site.startup.facts import LiveCopy
 from objstore_site.system.complaint import Complaint
 from storage_nodes.volumes import mounts, probe
-from tests.support.stopped_store import config_of, stopped_store
+from tests.support.stopped_store import config_of, facts_of, stopped_store, with_keys
 
 
 @pytest.fixture
@@ -29,24 +32,24 @@ def mounted(monkeypatch):
 def test_a_new_disk_is_used_and_an_unmounted_one_is_waited_for(tmp_path, mounted, part):
     mounted.append(tmp_path / part)
     home, drives = stopped_store(tmp_path)
-    (drives[1] / missing_home.KEYS_FILE).touch()
+    with_keys(drives[1:2])
     shutil.rmtree(tmp_path / part)
 
     assert directories.layout([one.parent for one in reversed(drives)], None)[0] == home
-    missing_home.check(config_of(home), drives)
+    require_plan(facts_of(home, drives))
     mounted.clear()
     with pytest.raises(Complaint, match=f"not mounted at {tmp_path / part}"):
-        missing_home.check(config_of(home), drives)
+        require_plan(facts_of(home, drives))
 
 
 def test_no_new_store_is_made_below_an_unmounted_entry_of_fstab(tmp_path, mounted, monkeypatch):
     (tmp_path / "fstab").write_text(f"# disks\nLABEL=a {tmp_path}/my\\040disk xfs nofail 0 2\n")
-    monkeypatch.setattr(missing_home, "FSTAB", tmp_path / "fstab")
+    monkeypatch.setattr(mounts, "FSTAB", tmp_path / "fstab")
 
     with pytest.raises(Complaint, match="not mounted"):
-        missing_home.check(config_of(tmp_path / "my disk" / "data"), [])
+        require_plan(facts_of(tmp_path / "my disk" / "data", []))
     mounted.append(tmp_path / "my disk")
-    missing_home.check(config_of(tmp_path / "my disk" / "data"), [])
+    require_plan(facts_of(tmp_path / "my disk" / "data", []))
 
 
 def test_a_lost_home_without_keys_on_the_drives_names_the_import(tmp_path):
@@ -54,7 +57,7 @@ def test_a_lost_home_without_keys_on_the_drives_names_the_import(tmp_path):
     shutil.rmtree(home)
 
     with pytest.raises(Complaint, match="objstore keys import"):
-        missing_home.check(config_of(home), drives)
+        require_plan(facts_of(home, drives))
     with pytest.raises(Complaint, match="--home"):
         directories.layout([one.parent for one in drives], None)
 
@@ -62,10 +65,10 @@ def test_a_lost_home_without_keys_on_the_drives_names_the_import(tmp_path):
 def test_the_home_leaves_a_disk_that_fails_but_not_one_that_is_slow(tmp_path, monkeypatch):
     disks = [one.parent for one in stopped_store(tmp_path)[1]]
 
-    failed = dict.fromkeys(disks[0].iterdir(), "Input/output error")  # the listing is cached
-    monkeypatch.setattr(probe, "failures", lambda paths: failed)
+    failed = dict.fromkeys(disks[0].iterdir(), errno.EIO)  # the listing is cached
+    monkeypatch.setattr(probe, "errors", lambda paths: failed)
     assert directories.layout(disks, None)[0] == disks[1] / "objstore-home"
-    monkeypatch.setattr(probe, "failures", lambda paths: {disks[0]: probe.HANGS})
+    monkeypatch.setattr(probe, "errors", lambda paths: {disks[0]: probe.HANGS})
     with pytest.raises(Complaint, match="does not respond"):
         directories.layout(disks, None)
 
@@ -90,25 +93,13 @@ def test_a_copy_of_a_running_database_is_told_from_a_killed_one(tmp_path):
         pytest.skip("the file system records no time of birth")
 
     pid_file.write_text(f"7\n/data\n{time.time():.0f}\n")
-    assert not database_files.note_if_copied(home)
+    assert database_files.live_copy(home) is LiveCopy.NO
     pid_file.write_text(f"7\n/data\n{time.time() - 3600:.0f}\n")
-    assert database_files.note_if_copied(home)
+    assert database_files.live_copy(home) is LiveCopy.NEW
     pid_file.unlink()
-    assert database_files.note_if_copied(home)
-
-
-@pytest.mark.parametrize(
-    ("message", "is_damage"),
-    [
-        ("PANIC: could not locate a valid checkpoint record at 0/1A", True),
-        ('could not open file "base/5/1259": No such file or directory', True),
-        ('could not find the database system ... "global/pg_control": Permission denied', False),
-        ('could not write to file "pg_wal/xlogtemp.7": No space left on device', False),
-        ("could not map anonymous shared memory: Cannot allocate memory", False),
-    ],
-)
-def test_only_damage_is_a_reason_to_replace_the_database(message, is_damage):
-    assert database_files.shows_damage(message) == is_damage
+    for state in LiveCopy:
+        database_files.mark(home, state)
+        assert database_files.live_copy(home) is state
 
 
 def test_empty_directories_and_modes_are_restored(tmp_path):

@@ -1,5 +1,6 @@
 """Telling unmounted, new, failing and hanging disks apart."""
 
+import errno
 import os
 from pathlib import Path
 
@@ -40,6 +41,37 @@ def test_an_empty_path_is_judged_by_its_mount(
     assert not mounts.is_on_empty_disk(tmp_path / "drive", recorded)
 
 
+@pytest.mark.parametrize(
+    ("before", "now", "is_uncovered"),
+    [
+        (("/@data", "disk", False), ("/mnt/data", "system", True), True),
+        (("/@data", "disk", False), ("/mnt/data", "system", False), True),
+        (("/data", "disk", False), ("/data", "system", True), True),
+        (("/@data", "subvolume", True), ("/@/data", "root subvolume", True), True),
+        (("/srv/a/data", "disk", False), ("/srv/b/data", "other", False), True),
+        (("/@data", "", None), ("/mnt", "system", True), True),  # a record of version 1
+        (("/@data", "disk", False), ("/@data", "disk", False), False),
+        (("/@data", "disk", False), ("/@data", "new disk", False), False),
+        (("/@data", "disk", False), ("", "new disk", False), False),
+        (("/volumes/a/_data", "system", True), ("/volumes/a/_data", "reinstalled", True), False),
+    ],
+)
+def test_a_container_tells_an_unmounted_subvolume_by_its_file_system(before, now, is_uncovered):
+    def position(root, *identity):
+        return Position("/data/drive", "/data", f"{root}/drive", *identity)
+
+    assert position(*before).is_uncovered_at(position(*now)) == is_uncovered
+
+
+def test_a_file_system_has_one_identity_for_all_its_paths():
+    if not (identity := mounts.file_system_id(Path("/dev/shm"))):
+        pytest.skip("this kernel gives a tmpfs no identity")
+
+    assert mounts.file_system_id(Path("/dev/shm/not/yet")) == identity
+    assert mounts.file_system_id(Path("/")) != identity
+    assert mounts.file_system_id(Path("/proc")) == ""
+
+
 def test_paths_that_fail_or_hang_are_named(tmp_path, monkeypatch):
     monkeypatch.setenv("STORE_HANGING_PATHS", "{}")
     hanging, file = tmp_path / "hanging", tmp_path / "file"
@@ -48,8 +80,8 @@ def test_paths_that_fail_or_hang_are_named(tmp_path, monkeypatch):
     os.mkfifo(hanging / IDENTITY)
     with monkeypatch.context() as patch:
         patch.setattr(probe, "TIMEOUT_S", 0.1)
-        assert probe.failures([hanging]) == {hanging: probe.HANGS}
+        assert probe.errors([hanging]) == {hanging: probe.HANGS}
 
-    found = probe.failures([tmp_path, tmp_path / "absent", file, hanging / "inner"])
+    found = probe.errors([tmp_path, tmp_path / "absent", file, hanging / "inner"])
 
-    assert found == {file: "Not a directory", hanging / "inner": probe.HANGS}
+    assert found == {file: errno.ENOTDIR, hanging / "inner": probe.HANGS}

@@ -1,0 +1,110 @@
+"""Leads from any drive in the directories of `objstore server` to its store.
+
+`objstore drive add` and `objstore run` make a directory itself the drive, and a store that began in
+one directory has its home there. Neither looks like what `objstore server` lays out.
+"""
+
+from __future__ import annotations
+
+import os
+import shlex
+from collections.abc import Sequence
+from contextlib import suppress
+from itertools import islice
+from pathlib import Path
+
+from objstore_site.home import contents, location
+from objstore_site.home.location import Location
+from objstore_site.system.complaint import Complaint
+from storage_nodes.node.identity import IDENTITY
+from storage_nodes.volumes import mounts, probe
+
+_MAX_DEPTH, _MAX_SEARCHED = 3, 200
+
+
+def drives_in(directory: Path, homes: Sequence[Path]) -> list[Path]:
+    """The drives that a responsive directory is or holds, apart from those inside a home.
+
+    One further down is left out if it has a home other than `homes`: that store is a neighbour.
+    """
+    if usual := location.formatted([directory / contents.DRIVE, directory]):
+        return usual[:1]
+    if contents.is_home(directory):
+        return []
+    return [path for path in _search(directory) if not _has_other_home(path, homes)]
+
+
+def former_drive(directory: Path, recorded: Location | None) -> Path:
+    """Where the drive of a directory that now has none belongs."""
+    paths = recorded.outer_drives() if recorded else ()
+    inside = (path for path in paths if path.is_relative_to(directory))
+    return next(inside, directory / contents.DRIVE)
+
+
+def home_among(others: Sequence[Path], recorded: Location | None) -> Path | None:
+    """The one of these directories without a drive that is the home itself, or takes its place."""
+    for directory in others:
+        was_home = recorded is not None and recorded.home.path == os.path.realpath(directory)
+        if was_home or contents.holds_store(directory):
+            return directory
+    if recorded is None or not recorded.inner_drives():
+        return None
+    for directory in others:
+        if former_drive(directory, recorded) not in recorded.outer_drives():
+            if not contents.is_home(directory):
+                contents.refuse_name_clashes(directory)
+            return directory
+    return None
+
+
+def without_home(
+    directories: Sequence[Path], drives: Sequence[Path], recorded: Location | None
+) -> Complaint:
+    """The refusal for drives whose home is not among the directories, with the ways to go on."""
+    beside = drives[0] if drives else directories[0] / contents.DRIVE
+    name = f"{beside.name}-home" if beside in directories else contents.HOME
+    anew = _command(beside.with_name(name), directories)
+    usual = "Mount the missing directory and name it too, or name the home with --home."
+    if recorded and set(drives) <= set(recorded.outer_drives()):
+        every = [
+            path.parent if path.name == contents.DRIVE else path for path in recorded.outer_drives()
+        ]
+        command = _command(Path(recorded.home.path), every)
+        usual = f"Mount the missing disk or an empty one in its place, and run {command}."
+    return Complaint(
+        f"The drive {beside} belongs to a store whose home is not here. {usual} If the home is"
+        f" lost, it can also be rebuilt in any other persistent directory, as in {anew}."
+    )
+
+
+def _search(directory: Path) -> list[Path]:
+    """Breadth first. Other mounts are skipped, because they have not been probed and may hang."""
+    points = {mount.point for mount in mounts.table()}
+    real, waiting, found = Path(os.path.realpath(directory)), [Path()], []
+    for place in islice(waiting, _MAX_SEARCHED):
+        if location.formatted([directory / place]):
+            found.append(directory / place)
+        elif len(place.parts) < _MAX_DEPTH and not contents.is_home(directory / place):
+            with suppress(OSError), os.scandir(directory / place) as entries:
+                waiting += sorted(
+                    place / entry.name
+                    for entry in islice(entries, _MAX_SEARCHED)
+                    if real / place / entry.name not in points
+                    and entry.is_dir(follow_symlinks=False)
+                    and not contents.is_litter(entry.name)
+                )
+    return found
+
+
+def _has_other_home(drive: Path, homes: Sequence[Path]) -> bool:
+    if (recorded := location.read(drive)) is None:
+        return True
+    home = Path(recorded.home.path)
+    if any(home in (real, real / contents.HOME) for real in map(Path.resolve, homes)):
+        return False
+    store = location.cluster_of(drive / IDENTITY)
+    return bool(probe.responsive([home])) and location.cluster_of(home / "keys/node.key") == store
+
+
+def _command(home: Path, directories: Sequence[Path]) -> str:
+    return f"`{shlex.join(['objstore', 'server', '--home', *map(str, (home, *directories))])}`"

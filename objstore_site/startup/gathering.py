@@ -1,0 +1,96 @@
+"""Finds the facts of a start on disk. It needs no database, and leaves nothing behind."""
+
+from __future__ import annotations
+
+import os
+from collections.abc import Sequence
+from contextlib import suppress
+from dataclasses import replace
+from pathlib import Path
+
+from objstore_core.base import clock
+from objstore_core.base.config import Config
+from objstore_site.home import contents, location, membership
+from objstore_site.home.directory import Home
+from objstore_site.home.location import Location
+from objstore_site.startup import copies, database_files, drive_survey
+from objstore_site.startup.facts import (
+    ClockFacts,
+    DatabaseFacts,
+    DriveState,
+    Facts,
+    HomeFacts,
+    Invocation,
+    KeyFacts,
+    Server,
+)
+from storage_nodes.volumes import mounts, volume
+
+
+def gather(config: Config, invocation: Invocation) -> Facts:
+    """Look at the home and the drives. A disk that fails or hangs is a fact like any other."""
+    home, relocation = Home(config.home), copies.find(config.home)
+    survey = drive_survey.take(config, invocation.drives, relocation)
+    present = [one.path for one in survey.drives if one.state is DriveState.PRESENT]
+    responsive = [one.path for one in survey.drives if one.state is not DriveState.FAILING]
+    recorded = survey.recorded
+    here = recorded if recorded and recorded.home.path == os.path.realpath(home.path) else None
+    return Facts(
+        invocation=replace(invocation, drives=survey.given),
+        home=HomeFacts(
+            path=home.path,
+            is_new=location.read(home.path) is None,
+            is_cluster_member=membership.read(home.path) is not None,
+            unmounted_at=_missing_mount(home.path, here),
+            moved_from=relocation.former if relocation else None,
+            copy=copies.describe(config, relocation) or copies.of_drives(home.path, present),
+        ),
+        recorded=recorded,
+        corrected_layout=survey.corrected_layout,
+        volumes={path: volume.describe(path) for path in (home.path, *responsive)},
+        drives=survey.drives,
+        keys=KeyFacts(
+            are_in_home=os.path.exists(config.nodes.key_file),
+            are_on_drives=any(os.path.exists(path / contents.KEYS_FILE) for path in present),
+            has_secret=bool(config.cluster.secret_key or config.crypto.keys_passphrase_file),
+        ),
+        database=_database(config, here),
+        clock=ClockFacts(now=clock.timestamp(), last_write=_last_write(home, present)),
+    )
+
+
+def _missing_mount(home: Path, recorded: Location | None) -> str:
+    if recorded and recorded.home.is_unmounted():
+        return recorded.home.mount
+    return mounts.missing_from_fstab(home)
+
+
+def _database(config: Config, recorded: Location | None) -> DatabaseFacts:
+    home, member = Home(config.home), membership.read(config.home)
+    found = DatabaseFacts(serves_outdated=config.database.serve_outdated)
+    if member is not None and member.uses_cluster_database(config.database.url):
+        return replace(found, server=Server.CLUSTER)
+    if config.database.url:
+        return replace(found, server=Server.EXTERNAL)
+    data = home.database
+    has_own_disk = recorded is not None and recorded.database.mount != recorded.home.mount
+    if recorded and has_own_disk and recorded.database.is_unmounted():
+        found = replace(found, unmounted_at=recorded.database.mount)
+    return replace(
+        found,
+        exists=os.path.exists(data / "PG_VERSION") or database_files.is_incomplete(data),
+        has_predecessor=any(home.path.glob("postgresql.*")),
+        is_private=database_files.is_private(data),
+        capabilities=volume.capabilities(data.parent),
+        live_copy=database_files.live_copy(home),
+        damage="Its file PG_VERSION is missing." if database_files.is_incomplete(data) else "",
+    )
+
+
+def _last_write(home: Home, drives: Sequence[Path]) -> float | None:
+    marks = (drive / drive_survey.HISTORY_MARK for drive in drives)
+    times = []
+    for file in (home.database / "global/pg_control", *marks):
+        with suppress(OSError):
+            times.append(file.stat().st_mtime)
+    return max(times, default=None)
