@@ -4,19 +4,20 @@ from __future__ import annotations
 
 import math
 import os
+import re
 from collections.abc import Iterator
 from contextlib import suppress
 from pathlib import Path
 
 CGROUP_ROOT = Path("/sys/fs/cgroup")
 MEMBERSHIP = Path("/proc/self/cgroup")
+MEMINFO = Path("/proc/meminfo")
 
 
 def memory_bytes(cgroup: Path = CGROUP_ROOT, membership: Path = MEMBERSHIP) -> int:
     """The lowest limit of this process's cgroup and its ancestors, or the machine's memory."""
-    machine_bytes = os.sysconf("SC_PHYS_PAGES") * os.sysconf("SC_PAGE_SIZE")
     groups = _groups("memory", cgroup, membership)
-    return min([machine_bytes, *(limit for group in groups for limit in _memory_limits(group))])
+    return min([_machine_bytes(), *(limit for group in groups for limit in _memory_limits(group))])
 
 
 def has_own_memory_limit(cgroup: Path = CGROUP_ROOT, membership: Path = MEMBERSHIP) -> bool:
@@ -36,6 +37,15 @@ def cores(cgroup: Path = CGROUP_ROOT, membership: Path = MEMBERSHIP) -> int:
                 if quota_us > 0:
                     counts.append(math.ceil(quota_us / period_us))
     return min(counts)
+
+
+def _machine_bytes() -> int:
+    """LXC shows a container's limit only in /proc/meminfo, which `sysconf` does not read."""
+    physical_bytes = os.sysconf("SC_PHYS_PAGES") * os.sysconf("SC_PAGE_SIZE")
+    with suppress(OSError):
+        if total := re.search(r"^MemTotal:\s+([1-9]\d*) kB", MEMINFO.read_text(), re.MULTILINE):
+            return min(physical_bytes, int(total[1]) << 10)
+    return physical_bytes
 
 
 def _memory_limits(group: Path) -> Iterator[int]:
