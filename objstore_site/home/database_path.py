@@ -6,10 +6,13 @@ link is followed, and a mounted file system holds the data directory as `data`.
 
 from __future__ import annotations
 
+import errno
 import os
+import shutil
 from pathlib import Path
 
 from objstore_core.base.io import linux
+from objstore_core.base.io.files import sync_directory as sync_directory
 from objstore_site.system.complaint import Complaint
 from storage_nodes.volumes import mounts
 
@@ -66,18 +69,45 @@ def has_files(data: Path) -> bool:
 
 
 def exchange(one: Path, other: Path) -> None:
-    """Swap two directories of one file system atomically."""
-    linux.exchange(one, other)
+    """Swap two directories of one file system. The caller holds the home's lock.
+
+    Where that is not atomic, as on NFS and FUSE, `finish_exchange` completes it after a crash.
+    """
+    try:
+        linux.exchange(one, other)
+    except OSError as error:
+        if error.errno not in (errno.EINVAL, errno.ENOSYS, errno.EOPNOTSUPP):
+            raise
+        _exchange_in_steps(one, other)
     sync_directory(other.parent)
 
 
-def sync_directory(path: Path) -> None:
-    """Make the renames in a directory durable."""
-    descriptor = os.open(path, os.O_RDONLY)
+def finish_exchange(entry: Path) -> None:
+    """Complete or undo an interrupted `exchange`. The caller holds the home's lock."""
+    data = locate(entry)
+    if not os.path.isdir(incoming := _incoming(data)):
+        return
+    if (data / _MARK).exists():
+        shutil.rmtree(incoming)  # it never replaced the database, and would become outdated
+    else:
+        incoming.rename(data)
+    sync_directory(data.parent)
+
+
+def _exchange_in_steps(one: Path, other: Path) -> None:
+    incoming = _incoming(other)
+    one.rename(incoming)
+    sync_directory(other.parent)
     try:
-        os.fsync(descriptor)
-    finally:
-        os.close(descriptor)
+        other.rename(one)
+    except OSError:
+        incoming.rename(one)
+        raise
+    incoming.rename(other)
+
+
+def _incoming(data: Path) -> Path:
+    return data.with_name(f".{data.name}.incoming")
 
 
 def _followed(entry: Path) -> Path:

@@ -1,23 +1,20 @@
 """The home of a local store: its directories, its lock, its small files.
 
-Here: making the tree, refusing a second runner, finding short paths for sockets, free space.
+Here: making the tree, refusing a second runner, free space.
 Not here: what the processes keep in it.
 """
 
 from __future__ import annotations
 
-import hashlib
 import os
-import re
 import shutil
 from dataclasses import dataclass, field
 from pathlib import Path
 
 from objstore_core.base.config import Nodes
 from objstore_site import locks
-from objstore_site.home import ballast, database_path
+from objstore_site.home import ballast, database_path, sockets
 from objstore_site.running import forget_servers
-from objstore_site.system import temporary
 from objstore_site.system.complaint import Complaint
 from objstore_site.system.waiting import NotInTime, wait_until
 
@@ -25,10 +22,7 @@ from objstore_site.system.waiting import NotInTime, wait_until
 ROOM_TO_START = 128 << 20
 # A store that exists must start on a full disk, where deleting objects may be the only remedy.
 ROOM_TO_RESTART = 2 << 20
-# PostgreSQL and libpq split socket directories at commas, and lock files consist of lines.
-_UNFIT_FOR_SOCKETS = re.compile(r"[,\x00-\x1f]")
-# A Unix socket's whole path must fit in 107 bytes; PostgreSQL's has the longest name.
-LONGEST_SOCKET_DIRECTORY = 107 - len("/.s.PGSQL.5432")
+LONGEST_SOCKET_DIRECTORY = sockets.LONGEST_SOCKET_DIRECTORY
 # Commands hold the lock for a moment to test it, and a killed runner takes a moment to exit.
 _LOCK_TIMEOUT_S = 1.0
 
@@ -125,12 +119,9 @@ class Home:
         os.ftruncate(descriptor, 0)
         os.pwrite(descriptor, f"{os.getpid()}\n".encode(), 0)
         self._lock = descriptor
+        sockets.choose(self.path)
+        database_path.finish_exchange(self.database_entry)
 
     def sockets(self) -> Path:
-        """A directory whose socket paths fit: `run`, or a short one for a home far down."""
-        longest = str(self.run / "postgresql")
-        is_short = len(longest) + 20 <= LONGEST_SOCKET_DIRECTORY
-        fits = is_short and len(os.fsencode(longest)) <= LONGEST_SOCKET_DIRECTORY
-        if fits and not _UNFIT_FOR_SOCKETS.search(longest):
-            return self.run
-        return temporary.private(hashlib.sha256(os.fsencode(self.path)).hexdigest()[:12])
+        """The directory of the Unix sockets: `run`, or a temporary one."""
+        return sockets.directory(self.path)

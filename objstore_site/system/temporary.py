@@ -16,9 +16,14 @@ _LAST_RESORT = "/dev/shm"
 
 def directory() -> Path:
     """The first writable place for temporary files, in the order of `tempfile`."""
+    return next(iter(writable_directories()), Path(_LAST_RESORT))
+
+
+def writable_directories() -> list[Path]:
+    """All places for temporary files, the preferred one first."""
     named = filter(None, map(environment().get, ("TMPDIR", "TEMP", "TMP")))
-    usable = (one for one in (*named, *_USUAL) if os.access(one, os.W_OK | os.X_OK))
-    return Path(os.path.abspath(next(usable, _LAST_RESORT)))
+    places = (*named, *_USUAL, _LAST_RESORT)
+    return [Path(os.path.abspath(one)) for one in places if os.access(one, os.W_OK | os.X_OK)]
 
 
 def provide() -> None:
@@ -27,9 +32,14 @@ def provide() -> None:
         change_environment({"TMPDIR": _LAST_RESORT})
 
 
-def private(name: str) -> Path:
+def private_name(name: str) -> str:
+    """The last part of the path that `private` returns."""
+    return f"objstore-{os.geteuid()}-{name}"
+
+
+def private(name: str, parent: Path | None = None) -> Path:
     """A directory that only this user can write to, and that each of its processes finds."""
-    path = directory() / f"objstore-{os.geteuid()}-{name}"
+    path = (parent or directory()) / private_name(name)
     path.mkdir(mode=0o711, exist_ok=True)
     found = path.lstat()
     if found.st_uid != os.geteuid() or not stat.S_ISDIR(found.st_mode):

@@ -99,7 +99,7 @@ def _try_socket(path: Path) -> bool:
         path.chmod(0o600)  # as PostgreSQL, Redis and the nodes do
         server.listen()
         client.connect(str(path))
-    return True
+    return not path.stat().st_mode & 0o022  # otherwise other users could connect
 
 
 def _try_lock(path: Path) -> bool:

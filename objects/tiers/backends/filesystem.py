@@ -11,6 +11,8 @@ from typing import Any
 from django.core.files.base import File
 from django.core.files.storage import FileSystemStorage
 
+from objstore_core.base.io.files import sync_directory
+
 
 class PrivateFileSystemStorage(FileSystemStorage):
     """Files are 0600 and directories 0700, unless the options say otherwise."""
@@ -40,11 +42,7 @@ class PrivateFileSystemStorage(FileSystemStorage):
             self.set_permissions(name)
             os.fsync(file.fileno())
         for directory in (path.parent, path.parent.parent):
-            descriptor = os.open(directory, os.O_RDONLY)
-            try:
-                os.fsync(descriptor)
-            finally:
-                os.close(descriptor)
+            sync_directory(directory)
         return name
 
     def set_permissions(self, name: str) -> None:

@@ -8,7 +8,7 @@ from collections.abc import Iterator
 from contextlib import contextmanager
 from pathlib import Path
 
-from objstore_core.base.io.files import replace_durably
+from objstore_core.base.io.files import replace_durably, sync_directory
 
 _LEFTOVERS = (
     "backup_manifest",
@@ -53,8 +53,4 @@ def standalone(data: Path) -> Iterator[None]:
 
 def sync(directory: Path) -> None:
     """Make the directory's entries durable."""
-    descriptor = os.open(directory, os.O_RDONLY | os.O_DIRECTORY)
-    try:
-        os.fsync(descriptor)
-    finally:
-        os.close(descriptor)
+    sync_directory(directory)

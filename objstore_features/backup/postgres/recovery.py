@@ -40,7 +40,8 @@ _WAL_ROOM_SEGMENTS = 8
 _COMMIT_SKEW = timedelta(seconds=10)
 # Relative to the data directory, which is the server's working directory.
 _RESTORE_COMMAND = (
-    'echo %f > ../request && read found < ../answer && test "$found" = yes && mv ../next %p'
+    'echo %f > "$PIPES/request" && read found < "$PIPES/answer"'
+    ' && test "$found" = yes && mv ../next %p'
 )
 _SETTINGS = {
     "listen_addresses": "",
@@ -172,9 +173,9 @@ def _server(
     host, manifest = programs.installation(), entry.manifest
     postgres, data = host.directory(manifest.postgresql) / "postgres", work / "data"
     with ExitStack() as stack:
-        # Not below `work`, whose path may be too long for a socket.
+        # Not below `work`, whose path may be too long and whose volume may lack sockets and pipes.
         sockets = Path(stack.enter_context(tempfile.TemporaryDirectory(prefix="objstore-restore-")))
-        request, answer = (_pipe(stack, work / name) for name in ("request", "answer"))
+        request, answer = (_pipe(stack, sockets / name) for name in ("request", "answer"))
         (work / "postgresql.conf").touch()
         (work / "pg_hba.conf").write_text("local all all trust\n")
         (data / "recovery.signal").touch()
@@ -195,7 +196,7 @@ def _server(
             stderr=subprocess.STDOUT,
             start_new_session=True,
             preexec_fn=host.as_server([postgres, data / "x", sockets / "x"]),
-            env={"LC_ALL": "C", "PATH": os.defpath, "TZ": "UTC"},
+            env={"LC_ALL": "C", "PATH": os.defpath, "TZ": "UTC", "PIPES": str(sockets)},
             cwd="/",
         )
         stack.callback(_abort, server)
