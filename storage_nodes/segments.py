@@ -164,6 +164,10 @@ class Segments:
             return min(enough, sum(drive.group == group for drive in self.fleet.healthy()))
         return await self._inventory.count_reachable(enough, group)
 
+    def has_fenced_drive(self, group: str) -> bool:
+        """Whether a drive of the group has failed its write test or a write."""
+        return self._inventory is not None and self._inventory.has_fenced_drive(group)
+
     def refused(self, segment_id: UUID) -> None:
         """A commit of appended bytes was refused: append no more to this segment."""
         self._packs.refused(segment_id)

@@ -76,7 +76,8 @@ def add_directory(node: Node, path: Path, weight: float) -> Drive:
     if os.geteuid() == 0:  # a command in a container whose store has given up root
         owner = path.parent.stat()
         for entry in (path, *path.iterdir()):
-            os.chown(entry, owner.st_uid, owner.st_gid, follow_symlinks=False)
+            if entry.lstat().st_uid != owner.st_uid:  # a share may refuse every chown
+                os.chown(entry, owner.st_uid, owner.st_gid, follow_symlinks=False)
     try:
         _ask(node, lambda client: client.attach(node.name, str(path)))
     except NodeUnreachable:

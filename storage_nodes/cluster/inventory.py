@@ -126,6 +126,7 @@ class Inventory:
         self._routes = _Routes(config.nodes, key, disk, patience_s)
         self._key = key
         self._probes: dict[int, asyncio.Task[bool]] = {}
+        self._fenced: set[int] = set()  # by their last probe, which may be ahead of their rows
         self._refreshing: asyncio.Task[None] | None = None
 
     @classmethod
@@ -195,6 +196,14 @@ class Inventory:
                     count += sum(probe.result() for probe in done)
         return min(count, enough)
 
+    def has_fenced_drive(self, group: str) -> bool:
+        """Whether a drive of the group has failed its write test or a write."""
+        return any(
+            view.state == "fenced" or (view.state == "active" and view.id in self._fenced)
+            for view in self.drives.values()
+            if view.group == group
+        )
+
     def _probe(self, drive_id: int) -> asyncio.Task[bool]:
         """The drive's pending probe, or a new one: they must not pile up behind a hung drive."""
         if drive_id not in self._probes:
@@ -204,10 +213,12 @@ class Inventory:
 
     async def _answers(self, drive_id: int) -> bool:
         try:
-            await self.store(drive_id).space()
+            space = await self.store(drive_id).space()
         except StoreError:
+            self._fenced.discard(drive_id)
             return False
-        return True
+        (self._fenced.add if space.is_fenced else self._fenced.discard)(drive_id)
+        return not space.is_fenced
 
     async def close(self) -> None:
         if self._refreshing is not None:

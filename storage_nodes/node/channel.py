@@ -38,6 +38,7 @@ from storage_nodes.formats.channel import (
 )
 from storage_nodes.formats.shard_name import FileName, parse_name
 from storage_nodes.node import capability
+from storage_nodes.node.disk import UNSUPPORTED
 from storage_nodes.node.drafts import OpenFile
 from storage_nodes.node.drive import Drive
 from storage_nodes.node.open_files import OpenFiles, place_of
@@ -180,7 +181,13 @@ class ChannelServer:
     def _send_file(self, fd: int, offset: int, end: int) -> None:
         self._socket.sendall(RESPONSE.pack(end - offset), socket.MSG_MORE if end > offset else 0)
         while offset < end:
-            if not (sent := os.sendfile(self._socket.fileno(), fd, offset, end - offset)):
+            try:
+                sent = os.sendfile(self._socket.fileno(), fd, offset, end - offset)
+            except OSError as error:
+                if error.errno not in UNSUPPORTED:
+                    raise
+                sent = self._socket.send(os.pread(fd, min(CHUNK_BYTES, end - offset), offset))
+            if not sent:
                 raise EOFError
             offset += sent
 

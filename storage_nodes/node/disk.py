@@ -8,9 +8,11 @@ import ctypes
 import errno
 import fcntl
 import os
+import stat
 from collections.abc import Sequence
 
 from objstore_core.base.io import linux
+from objstore_core.base.io.files import NO_DIRECTORY_SYNC
 
 Buffers = Sequence[bytes | bytearray | memoryview]
 
@@ -127,6 +129,8 @@ class Disk:
             if not self.skip_fsync:
                 os.fsync(fd)
         except OSError as error:
+            if error.errno in NO_DIRECTORY_SYNC and stat.S_ISDIR(os.fstat(fd).st_mode):
+                return
             raise SyncFailed(error.errno, f"fsync: {error.strerror}") from error
 
     def fdatasync(self, fd: int) -> None:
@@ -158,15 +162,22 @@ class Disk:
         os.unlink(path, dir_fd=root)
 
 
+def fall_back_to_cache(fd: int, error: OSError) -> bool:
+    """Turn O_DIRECT off if it may have caused the error. Returns whether to try again."""
+    opened = fcntl.fcntl(fd, fcntl.F_GETFL)
+    if error.errno != errno.EINVAL or not opened & os.O_DIRECT:
+        return False
+    fcntl.fcntl(fd, fcntl.F_SETFL, opened & ~os.O_DIRECT)
+    return True
+
+
 def _written(fd: int, offset: int, buffers: Buffers, flags: int) -> int:
     """`_write_all`, through the page cache when the bytes cannot go past it."""
     try:
         return _write_all(fd, offset, buffers, flags)
     except OSError as error:
-        opened = fcntl.fcntl(fd, fcntl.F_GETFL)
-        if error.errno != errno.EINVAL or not opened & os.O_DIRECT:
+        if not fall_back_to_cache(fd, error):
             raise
-        fcntl.fcntl(fd, fcntl.F_SETFL, opened & ~os.O_DIRECT)
         return _write_all(fd, offset, buffers, flags)
 
 

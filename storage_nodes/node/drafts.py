@@ -12,12 +12,15 @@ OSErrors are the caller's to judge.
 
 import os
 import secrets
+import threading
 from collections.abc import Iterator
 from contextlib import contextmanager, suppress
 
-from storage_nodes.formats.shard_name import FileName
+from objstore_core.base.io.files import NO_HARD_LINK, require_unused
+from storage_nodes.formats.shard_name import FileName, parse_name
 from storage_nodes.node.disk import Disk, OwnedFd
 from storage_nodes.node.folders import Folders
+from storage_nodes.node.naming import COPY_SUFFIX, Naming
 from storage_nodes.stores.base import Purpose
 
 FOLDER = "tmp"
@@ -26,7 +29,7 @@ FOLDER = "tmp"
 class OpenFile:
     """A shard being written: the node's own descriptor, and the presence it belongs to."""
 
-    __slots__ = ("fd", "name", "presence", "published", "purpose", "temporary")
+    __slots__ = ("fd", "name", "presence", "published", "publishing", "purpose", "temporary")
 
     def __init__(self, name: FileName, fd: OwnedFd, temporary: str | None, presence: int) -> None:
         self.name = name
@@ -34,16 +37,20 @@ class OpenFile:
         self.temporary = temporary
         self.presence = presence
         self.published = False
+        self.publishing = threading.Lock()
         self.purpose: Purpose = "shard"
 
 
 class Drafts:
     """The unpublished files of one presence of a drive."""
 
-    def __init__(self, disk: Disk, root: OwnedFd, folders: Folders) -> None:
+    def __init__(
+        self, disk: Disk, root: OwnedFd, folders: Folders, naming: Naming | None = None
+    ) -> None:
         self._disk = disk
         self._root = root
         self._folders = folders
+        self._naming = naming or Naming(disk, root)
 
     def new(self, name: FileName, presence: int) -> OpenFile:
         """An empty file that is to have this name."""
@@ -54,15 +61,33 @@ class Drafts:
 
     def link(self, file: OpenFile, folder: int) -> None:
         """Give it its name in the open `folder`; FileExistsError when another file has it."""
-        self._disk.link_open_file(file.fd.fd, str(file.name), folder=folder)
+        path = file.name.path
+        with self._naming.lock(path):
+            try:
+                self._disk.link_open_file(file.fd.fd, str(file.name), folder=folder)
+            except OSError as error:
+                if error.errno not in NO_HARD_LINK or file.temporary is None:
+                    raise
+                require_unused(path, dir_fd=self._root.fd)
+                self._naming.move(file.temporary, path)
+            else:
+                self._naming.flush_name(path)
+        if file.purpose == "pack":
+            # Appends follow. On FUSE, a descriptor belongs to the name by which it was opened.
+            file.fd = OwnedFd(self._disk.open(path, os.O_RDWR, root=self._root.fd))
 
     @contextmanager
     def named(self, file: OpenFile) -> Iterator[str]:
         """A path that leads to the file until it is renamed or this ends."""
         folder = self._folders.open(FOLDER)
         text = _unique(file.name)
-        self._disk.link_open_file(file.fd.fd, text, folder=folder.fd)
         path = f"{FOLDER}/{text}"
+        try:
+            self._disk.link_open_file(file.fd.fd, text, folder=folder.fd)
+        except OSError as error:
+            if error.errno not in NO_HARD_LINK or file.temporary is None:
+                raise
+            path = file.temporary
         try:
             yield path
         finally:
@@ -78,6 +103,8 @@ class Drafts:
         """Remove what writers of an earlier presence left unpublished."""
         folder = self._folders.open(FOLDER)
         for text in os.listdir(folder.fd):
+            with suppress(ValueError):
+                self._unlink_quietly(parse_name(text.rpartition(".")[0]).path + COPY_SUFFIX)
             self._unlink_quietly(f"{FOLDER}/{text}")
 
     def _unlink_quietly(self, path: str) -> None:

@@ -29,20 +29,23 @@ from objstore_core.base.errors import (
 )
 from objstore_core.base.settings.sections import drive_reserve
 from storage_nodes.formats.shard_name import BackupName, FileName, JournalName, ShardName
-from storage_nodes.node import listing
+from storage_nodes.node import listing, write_test
 from storage_nodes.node.disk import OUT_OF_SPACE, SHORT_OF_SOMETHING, Disk, OwnedFd, SyncFailed
 from storage_nodes.node.drafts import Drafts, OpenFile
 from storage_nodes.node.fence import Fence
 from storage_nodes.node.folders import Folders
 from storage_nodes.node.history_mark import HistoryMark, Mark
 from storage_nodes.node.identity import Identity
+from storage_nodes.node.naming import Naming
 from storage_nodes.node.page import GONE, Page
 from storage_nodes.node.trash import Trash
 from storage_nodes.stores.base import Buffer, Purpose, ShardStat, Space
+from storage_nodes.volumes.volume import Volume
 
 _IfTaken: TypeAlias = Literal["refuse", "keep", "replace"]
 
 _ROOM_TO_MOVE = 100 << 20
+_REPEAT_WRITE_TEST_S = 10.0
 
 _before_fsync = failpoints.declare(
     "node.write.before_fsync", point="C2", doc="bytes written, not yet synced"
@@ -98,6 +101,7 @@ class Drive:
         fence: Fence,
         limits: DriveLimits,
         verify: Callable[[], None],
+        volume: Volume | None = None,
     ) -> None:
         self.identity = identity
         self.disk = disk
@@ -107,12 +111,15 @@ class Drive:
         self._limits = limits
         self._verify = verify
         self._folders = Folders(disk, root)
-        self._drafts = Drafts(disk, root, self._folders)
+        naming = Naming(disk, root, trusts_directory_sync=not volume or volume.syncs_directories)
+        self._drafts = Drafts(disk, root, self._folders, naming)
         if not fence.is_up:
             self._drafts.sweep()
-        self.trash_bin = Trash(disk, root, self._folders)
+        self.trash_bin = Trash(disk, root, self._folders, naming)
         self.history = HistoryMark(disk, root)
-        self.device = os.fstat(root.fd).st_dev
+        self.device = volume.device if volume else os.fstat(root.fd).st_dev
+        self.disks = volume.disks if volume else ()
+        self._write_test_at: float | None = 0.0
 
     # -- writing ------------------------------------------------------------------------------
 
@@ -156,7 +163,7 @@ class Drive:
         """File durable, then its name, then the folder. Idempotent. Who has the name already keeps
         it, or with `replace` goes to trash; at every moment one of the two has it.
         """
-        with self._guard("publish"), self._folders.pinned(file.name.folder):
+        with file.publishing, self._guard("publish"), self._folders.pinned(file.name.folder):
             self._check_current(file)
             if not file.published:
                 self._publish(file, if_taken="replace" if replace else "keep")
@@ -287,7 +294,30 @@ class Drive:
             free_bytes=max(0, available - self._limits.reserve(size)),
             trash_bytes=self.trash_bin.size_bytes,
             device=self.device,
+            is_fenced=self.fence.is_up,
         )
+
+    def test_writes_if_due(self) -> None:
+        """Fence the drive if it fails its write test, or lift a harmless fence if it passes.
+
+        A drive that has passed is not tested again. One that is full stays in service, so that
+        objects can be deleted, and is tested later.
+        """
+        if self.fence.is_up:
+            self.fence.lift_if_harmless(self._test_writes)
+        elif self._write_test_at is not None and clock.monotonic() >= self._write_test_at:
+            try:
+                self._test_writes()
+            except OSError as error:
+                self._write_test_at = clock.monotonic() + _REPEAT_WRITE_TEST_S
+                if (number := error.errno or errno.EIO) not in OUT_OF_SPACE | SHORT_OF_SOMETHING:
+                    is_faulty = number == errno.EIO or isinstance(error, SyncFailed)
+                    what = f"the write test ({error.strerror})"
+                    self.fence.put_up(number, what, is_harmless=not is_faulty)
+
+    def _test_writes(self) -> None:
+        write_test.run(self.disk, self._root, self._drafts)
+        self._write_test_at = None
 
     def report_error(self, name: FileName, number: int) -> None:
         """A holder of a descriptor met an error."""

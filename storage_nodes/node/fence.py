@@ -12,6 +12,7 @@ import json
 import logging
 import os
 import threading
+from collections.abc import Callable
 from pathlib import Path
 
 from objstore_core.base import clock
@@ -20,7 +21,6 @@ from storage_nodes.node.page import FENCED, Page
 
 log = logging.getLogger(__name__)
 _FILE = "fence"
-_TEST_FILE = "write-test"
 _FORBIDDEN = (errors.EACCES, errors.EPERM)
 # A failed fsync may report these too, and then data may be lost.
 _REFUSED_UNLESS_SYNCING = (errors.EROFS, errors.ENOENT)
@@ -44,13 +44,17 @@ class Fence:
     def is_up(self) -> bool:
         return self._page.state == FENCED
 
-    def put_up(self, number: int, what: str, *, may_be_sync: bool = True) -> None:
+    def put_up(
+        self, number: int, what: str, *, may_be_sync: bool = True, is_harmless: bool = False
+    ) -> None:
         """Fence the drive. Durable on return, as far as anything there still can be."""
         self._page.fence()
         with self._lock:
             self._page.fence()  # again, in case it was being lifted
-            self._is_harmless &= number in _FORBIDDEN or (
-                number in _REFUSED_UNLESS_SYNCING and not may_be_sync
+            self._is_harmless &= (
+                is_harmless
+                or number in _FORBIDDEN
+                or (number in _REFUSED_UNLESS_SYNCING and not may_be_sync)
             )
             self._test_at = clock.monotonic() + self._pause_s
             name = errors.errorcode.get(number, str(number))
@@ -77,14 +81,13 @@ class Fence:
             self.reason, self._is_harmless = "", True
             self._page.serve(fenced=False)
 
-    def lift_if_harmless(self) -> None:
+    def lift_if_harmless(self, test_write: Callable[[], None]) -> None:
         """Lift a fence whose cause cannot have lost data, if a test write succeeds now."""
         with self._lock:
             if not (self.is_up and self._is_harmless) or clock.monotonic() < self._test_at:
                 return
             try:
-                self._write(_TEST_FILE, self._root.fd, b"test\n")
-                self._disk.unlink(_TEST_FILE, root=self._root.fd)
+                test_write()
                 self.take_down()
             except OSError:
                 self._test_at = clock.monotonic() + _FIRST_TEST_S

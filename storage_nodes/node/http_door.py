@@ -174,6 +174,7 @@ class HttpDoor:
                 "free": found.free_bytes,
                 "trash": found.trash_bytes,
                 "device": found.device,
+                "fenced": found.is_fenced,
             }
         )
 

@@ -4,6 +4,7 @@ Promise: serving never formats; a directory with a foreign, unknown or missing i
 and nothing is written to it.
 """
 
+import errno
 import fcntl
 import json
 import os
@@ -89,9 +90,24 @@ def read_identity(root: int, cluster: UUID) -> Identity:
 
 def lock(root: int) -> OwnedFd:
     """Own the drive until the descriptor is closed; DriveRefused while another daemon does."""
-    held = OwnedFd(os.open("lock", os.O_RDONLY | os.O_CREAT | os.O_CLOEXEC, 0o600, dir_fd=root))
     try:
-        fcntl.flock(held.fd, fcntl.LOCK_EX | fcntl.LOCK_NB)
+        # Read-only where that suffices, so that the file system can be remounted read-only.
+        return _lock(root, os.O_RDONLY, fcntl.LOCK_EX)
+    except OSError as error:
+        if error.errno != errno.EBADF:
+            raise
+    try:
+        return _lock(root, os.O_RDWR, fcntl.LOCK_EX)  # as NFS requires; see flock(2)
+    except OSError as error:
+        if error.errno != errno.EROFS:
+            raise
+    return _lock(root, os.O_RDONLY, fcntl.LOCK_SH)  # it keeps out whoever can write
+
+
+def _lock(root: int, access: int, operation: int) -> OwnedFd:
+    held = OwnedFd(os.open("lock", access | os.O_CREAT | os.O_CLOEXEC, 0o600, dir_fd=root))
+    try:
+        fcntl.flock(held.fd, operation | fcntl.LOCK_NB)
     except BlockingIOError:
         raise DriveLocked("Another daemon holds the drive's lock.") from None
     return held

@@ -278,6 +278,7 @@ def _do_plain(
                 "free": space.free_bytes,
                 "trash": space.trash_bytes,
                 "device": space.device,
+                "fenced": space.is_fenced,
             }
     raise OperationNotImplemented(operation=operation)
 
@@ -307,5 +308,8 @@ def _listen(path: Path) -> socket.socket:
         listener.listen(128)
     except OSError as error:
         listener.close()
-        raise ConfigurationError(f"The socket {path} cannot be made: {error.strerror}.") from None
+        raise ConfigurationError(
+            f"The socket {path} cannot be made: {error.strerror}."
+            " OBJSTORE_NODES_SOCKET_DIR names another directory."
+        ) from None
     return listener

@@ -8,7 +8,7 @@ from contextlib import suppress
 from objstore_core.base.errors import StoreError
 from storage_nodes.formats.shard_name import FileName, ShardName
 from storage_nodes.maintenance.verify import shard
-from storage_nodes.node.disk import OwnedFd
+from storage_nodes.node.disk import OwnedFd, fall_back_to_cache
 from storage_nodes.node.drive import Drive
 
 # A multiple of the block size of every device, as direct I/O requires.
@@ -53,7 +53,13 @@ class _DirectReader:
         span = -(-(skip + min(length, self.size)) // _ALIGNMENT) * _ALIGNMENT
         if span > len(self._buffer):
             self._buffer = mmap.mmap(-1, span)
-        count = os.preadv(self._file.fd, [memoryview(self._buffer)[:span]], offset - skip)
+        try:
+            count = os.preadv(self._file.fd, [memoryview(self._buffer)[:span]], offset - skip)
+        except OSError as error:
+            if not fall_back_to_cache(self._file.fd, error):
+                raise
+            _evict(self._file)
+            return await self.read(offset, length)
         return self._buffer[skip : min(count, skip + length)]
 
     def read_now(self, offset: int, length: int) -> bytes | None:

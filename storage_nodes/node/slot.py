@@ -23,10 +23,18 @@ from storage_nodes.node.buffers import BodyBuffers
 from storage_nodes.node.disk import CWD, Disk, OwnedFd
 from storage_nodes.node.drive import Drive, DriveLimits
 from storage_nodes.node.fence import Fence
-from storage_nodes.node.identity import DriveRefused, Identity, Place, lock, place_of, read_identity
+from storage_nodes.node.identity import (
+    IDENTITY,
+    DriveRefused,
+    Identity,
+    Place,
+    lock,
+    place_of,
+    read_identity,
+)
 from storage_nodes.node.page import FENCED, Page
 from storage_nodes.stores.base import Space
-from storage_nodes.volumes import probe
+from storage_nodes.volumes import probe, volume
 
 log = logging.getLogger(__name__)
 # Blocking calls of remote clients one drive works on at once; a hung drive holds up no other.
@@ -119,6 +127,8 @@ class Slot:
         self.buffers = house.buffers
         self._house = house
         self._place: Place | None = None
+        # The open directory and identity file that `_place` describes.
+        self._opened: tuple[OwnedFd, ...] = ()
         self._lock: OwnedFd | None = None
         self._looking = threading.Lock()
         self.looked = threading.Event()
@@ -145,8 +155,8 @@ class Slot:
                 self._leave("The path no longer leads to the drive.")
             if self.drive is None and not self._stop.is_set():
                 self._try_to_serve()
-            if self.drive is not None and self.drive.fence.is_up:
-                self.drive.fence.lift_if_harmless()
+            if self.drive is not None:
+                self.drive.test_writes_if_due()
             self._measure()
 
     def verify(self) -> None:
@@ -175,6 +185,7 @@ class Slot:
             "free": space.free_bytes,
             "trash": space.trash_bytes,
             "device": space.device,
+            "disks": list(drive.disks) if drive else [],
             "mark": msgspec.to_builtins(drive.history.mark) if drive else None,
             "may_remove_s": drive.history.permitted_s if drive else 0.0,
         }
@@ -247,6 +258,7 @@ class Slot:
             raise DriveRefused(f"The drive {identity.drive} is served at another path already.")
         probe.wait_while_frozen(root.fd)
         held = lock(root.fd)
+        identity_file = OwnedFd(os.open(IDENTITY, os.O_RDONLY, dir_fd=root.fd))
         place = place_of(str(self.path))
         if place.root != _device_and_inode(root.fd):
             raise DriveRefused("The path changed during the drive check.")
@@ -256,9 +268,11 @@ class Slot:
             self.uuid = identity.drive
         fence = Fence(house.disk, root, house.state / f"{identity.drive}.fence", self.page)
         self.page.serve(fenced=bool(fence.reason))
-        self._place, self._lock = place, held
+        self._place, self._lock, self._opened = place, held, (root, identity_file)
         try:
-            self.drive = self._build(root, identity=identity, fence=fence)
+            drive = self._build(root, identity=identity, fence=fence)
+            drive.test_writes_if_due()  # before any client or probe can reach it
+            self.drive = drive
         except BaseException:
             self._leave("The drive could not be attached.")
             raise
@@ -277,6 +291,7 @@ class Slot:
                 fence=fence,
                 limits=house.limits,
                 verify=self.verify,
+                volume=volume.describe(self.path),
             )
 
         try:
@@ -297,10 +312,15 @@ class Slot:
             level = logging.INFO if self._stop.is_set() else logging.WARNING
             log.log(level, "drive gone", extra={"path": str(self.path), "why": reason})
         self.drive, self._lock, self._place, self.reason = None, None, None, reason
+        self._opened = ()
 
     def _is_in_place(self) -> bool:
         try:
-            return place_of(str(self.path)) == self._place
+            if (place := place_of(str(self.path))) == self._place:
+                return True
+            # FUSE and SMB may renumber inodes, and the open files then show the new numbers too.
+            opened = [_device_and_inode(one.fd) for one in self._opened]
+            return [place.root, place.identity] == opened
         except OSError:
             return False
 

@@ -15,6 +15,7 @@ from objstore_core.base import clock, clock_jumps, failpoints
 from storage_nodes.formats.shard_name import FileName, ShardName, parse_name
 from storage_nodes.node.disk import Disk, OwnedFd
 from storage_nodes.node.folders import Folders
+from storage_nodes.node.naming import COPY_SUFFIX, Naming, NoSpaceToCopy, SourceUnreadable
 
 FOLDER = "trash"
 # An empty file. Its modification time is when the newest shard that was purged had been trashed.
@@ -58,10 +59,14 @@ class _Entry:
 class Trash:
     """The trash of one presence of a drive. OSErrors are the caller's to judge."""
 
-    def __init__(self, disk: Disk, root: OwnedFd, folders: Folders) -> None:
+    def __init__(
+        self, disk: Disk, root: OwnedFd, folders: Folders, naming: Naming | None = None
+    ) -> None:
         self._disk = disk
         self._root = root
         self._folders = folders
+        self._naming = naming or Naming(disk, root)
+        self._partial_copies: list[str] = []
         self._lock = threading.Lock()
         self._entries: dict[FileName, _Entry] = {}
         # Of those that were looked at. Read without the lock, which an unlink may hold for long.
@@ -75,6 +80,9 @@ class Trash:
     def measure(self) -> None:
         """Look at what was found at start."""
         with self._lock:
+            while self._partial_copies:
+                with suppress(FileNotFoundError):
+                    self._disk.unlink(self._partial_copies.pop(), root=self._root.fd)
             unseen = [entry for entry in self._entries.values() if entry.size_bytes is None]
         for entry in unseen:
             size_bytes = self._size_of(entry.path)
@@ -97,8 +105,14 @@ class Trash:
             entry = self._entry(name)
             if entry is None:
                 return False
-            self._disk.rename(name.path, entry.path, root=self._root.fd)
-            self._enter(entry)
+            try:
+                self._naming.move(name.path, entry.path)
+            except NoSpaceToCopy:
+                # A full drive purges its trash anyway, and deleting must free space.
+                self._disk.unlink(name.path, root=self._root.fd)
+                self._record_purge(entry.at_ms)
+            else:
+                self._enter(entry)
         _renamed.hit()
         # First where it went, then where it came from: in between it has two names, never none.
         self._folders.sync(FOLDER)
@@ -115,11 +129,13 @@ class Trash:
         with self._lock:
             entry = self._entry(name)
             if entry is not None and not self._are_one(name.path, by):
-                self._disk.link(name.path, entry.path, root=self._root.fd)
-                self._enter(entry)
+                # A shard that cannot be read, and so not copied, must still be repaired.
+                with suppress(SourceUnreadable):
+                    self._naming.link_or_copy(name.path, entry.path)
+                    self._enter(entry)
                 self._folders.sync(FOLDER)
                 _durable.hit()
-            self._disk.rename(by, name.path, root=self._root.fd)
+            self._naming.move(by, name.path)
 
     def restore(self, name: FileName) -> bool:
         """Give a trashed shard its name back, durably; False when it is nowhere."""
@@ -130,9 +146,10 @@ class Trash:
             self._folders.open(name.folder)
             # It exists when a crash came between this link and the unlink below.
             with suppress(FileExistsError):
-                self._disk.link(entry.path, name.path, root=self._root.fd)
+                self._naming.link_or_move(entry.path, name.path)
             self._folders.sync(name.folder)
-            self._disk.unlink(entry.path, root=self._root.fd)
+            with suppress(FileNotFoundError):
+                self._disk.unlink(entry.path, root=self._root.fd)
             self._forget(entry)
         self._folders.sync(FOLDER)
         return True
@@ -231,6 +248,9 @@ class Trash:
     def _adopt(self, text: str) -> None:
         """Take up an entry found at start; strangers in the folder are left alone."""
         match = _ENTRY.fullmatch(text)
+        if match and text.endswith(COPY_SUFFIX):
+            self._partial_copies.append(f"{FOLDER}/{text}")
+            return
         try:
             name = parse_name(match[2]) if match else None
         except ValueError:

@@ -62,6 +62,8 @@ class Space:
     free_bytes: int
     trash_bytes: int
     device: int
+    # Nodes of earlier releases do not say.
+    is_fenced: bool = False
 
 
 class ShardFile(Protocol):

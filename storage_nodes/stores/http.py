@@ -273,6 +273,7 @@ class HttpShardStore:
             free_bytes=found["free"],
             trash_bytes=found["trash"],
             device=found["device"],
+            is_fenced=found.get("fenced", False),
         )
 
     async def close(self) -> None:

@@ -156,6 +156,7 @@ class LocalShardStore:
             free_bytes=found["free"],
             trash_bytes=found["trash"],
             device=found["device"],
+            is_fenced=found.get("fenced", False),
         )
 
     async def close(self) -> None:

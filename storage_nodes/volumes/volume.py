@@ -3,6 +3,7 @@
 from __future__ import annotations
 
 import os
+import zlib
 from dataclasses import dataclass
 from pathlib import Path
 
@@ -11,6 +12,9 @@ from storage_nodes.volumes.features import Capabilities, capabilities
 from storage_nodes.volumes.scratch import entries
 
 __all__ = ["Capabilities", "Volume", "capabilities", "describe", "entries"]
+
+_LOCAL = frozenset({"ext3", "ext4", "xfs", "btrfs", "zfs", "f2fs", "bcachefs"})
+_VOLATILE = frozenset({"tmpfs", "ramfs", "overlay"})
 
 
 @dataclass(frozen=True, kw_only=True)
@@ -21,6 +25,23 @@ class Volume:
     mount_point: Path
     identity: str = ""
     disks: tuple[str, ...] = ()
+    # Equal for the volumes of this host that share their free space, until the next boot.
+    device: int = 0
+
+    @property
+    def is_local(self) -> bool:
+        """Whether it is one of the kernel's own file systems for disks."""
+        return self.kind in _LOCAL
+
+    @property
+    def is_volatile(self) -> bool:
+        """Whether its files end with a reboot or with their container."""
+        return self.kind in _VOLATILE
+
+    @property
+    def syncs_directories(self) -> bool:
+        """Whether the fsync of a directory is known to suffice. FUSE may ignore it silently."""
+        return self.is_local or self.is_volatile
 
     @property
     def text(self) -> str:
@@ -37,4 +58,13 @@ def describe(path: Path) -> Volume:
         mount_point=mount.point,
         identity=mounts.file_system_id(path),
         disks=block_devices.disks_of(mount),
+        device=_device(mount),
     )
+
+
+def _device(mount: mounts.Mount) -> int:
+    """Unlike `st_dev`, it is the same for all btrfs subvolumes and for all datasets of a pool."""
+    if mount.kind == "zfs":
+        return 1 << 48 | zlib.crc32(os.fsencode(block_devices.zfs_pool(mount)))
+    major, _, minor = mount.device.partition(":")
+    return os.makedev(int(major or 0), int(minor or 0))

@@ -103,12 +103,17 @@ class Readiness:
             return NotReady(ReadinessCode.DATABASE_UNREACHABLE, "the database is unreachable")
         if drives < needed:
             text = f"{counted(drives, 'drive')} active, {needed} needed"
-            return NotReady(ReadinessCode.TOO_FEW_DRIVES, text)
+            return self._lacks_drives(default.group, text)
         reachable = await self._store.segments.count_reachable(needed, default.group)
         if reachable < needed:
             text = f"{counted(reachable, 'drive')} reachable from this gateway, {needed} needed"
-            return NotReady(ReadinessCode.TOO_FEW_DRIVES, text)
+            return self._lacks_drives(default.group, text)
         return None
+
+    def _lacks_drives(self, group: str, text: str) -> NotReady:
+        if self._store.segments.has_fenced_drive(group):
+            return NotReady(ReadinessCode.WRITE_TEST_FAILED, text)
+        return NotReady(ReadinessCode.TOO_FEW_DRIVES, text)
 
     async def _check_redis(self) -> None:
         if self._redis is None:

@@ -20,6 +20,7 @@ from pathlib import Path
 from uuid import UUID
 
 from objstore_core.base.errors import ConfigurationError, StoreError
+from objstore_core.base.io.files import sync_directory
 from storage_nodes.formats.shard_file import HEADER_SIZE, footer_size, parse_footer
 from storage_nodes.formats.shard_file import parse_header as parse_shard_header
 from storage_nodes.formats.shard_name import (
@@ -36,6 +37,8 @@ from storage_nodes.journal.rebuild.spool import Spool
 from storage_nodes.node import history_mark, trash
 from storage_nodes.node.disk import CWD, Disk, OwnedFd
 from storage_nodes.node.identity import IDENTITY, DriveLocked, DriveRefused, lock, read_identity
+from storage_nodes.node.naming import Naming
+from storage_nodes.volumes import volume
 
 QUARANTINE = "quarantine"
 
@@ -64,6 +67,8 @@ class Directory:
         identity = read_identity(self._root.fd, self.cluster)
         self.drive = identity.drive
         self._lock = lock(self._root.fd)
+        is_trusted = volume.describe(path).syncs_directories
+        self._naming = Naming(Disk(), self._root, trusts_directory_sync=is_trusted)
         self.shards = Spool(FoundShard)
         self.trashed: dict[ShardName, Path] = {}
         # Names of files that are not what they should be, and why.
@@ -110,14 +115,14 @@ class Directory:
         return self.path / name.path
 
     def quarantine(self, name: ShardName, reason: str) -> bool:
-        """Keep these bytes whatever becomes of the name; False where the drive takes no link."""
+        """Keep these bytes whatever becomes of the name; False where the drive takes no writes."""
         folder = self.path / QUARANTINE / reason
         try:
             folder.mkdir(parents=True, exist_ok=True)
             with suppress(FileExistsError):
-                os.link(self.file(name), folder / str(name))
+                self._naming.link_or_copy(name.path, f"{QUARANTINE}/{reason}/{name}")
             for each in (folder, folder.parent, self.path):
-                _sync(each)
+                sync_directory(each)
         except OSError:
             return False
         return True
@@ -127,9 +132,9 @@ class Directory:
         try:
             self.file(name).parent.mkdir(parents=True, exist_ok=True)
             with suppress(FileExistsError):
-                os.link(self.trashed[name], self.file(name))
+                self._naming.link_or_copy(str(self.trashed[name].absolute()), name.path)
             for each in self.file(name).parents[:3]:  # both levels below `shards` may be new
-                _sync(each)
+                sync_directory(each)
         except OSError:
             return None
         return self._look_at(self.file(name), name)
@@ -220,8 +225,3 @@ def _cluster_of(path: Path) -> UUID:
         raise DriveRefused("No identity file: the drive is unmounted or unformatted.") from None
     except (ValueError, KeyError, TypeError):
         raise DriveRefused("The identity file is damaged.") from None
-
-
-def _sync(folder: Path) -> None:
-    held = OwnedFd(os.open(folder, os.O_RDONLY | os.O_DIRECTORY | os.O_CLOEXEC))
-    os.fsync(held.fd)

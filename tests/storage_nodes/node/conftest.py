@@ -18,5 +18,6 @@ def disk() -> TestDisk:
 @pytest.fixture
 def on_disk(tmp_path: Path, disk: TestDisk) -> Iterator[DriveOnDisk]:
     made = DriveOnDisk(tmp_path, disk=disk)
+    disk.trace.clear()  # of the write test
     yield made
     made.close()

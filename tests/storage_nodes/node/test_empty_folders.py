@@ -90,7 +90,7 @@ def test_a_rebuild_makes_removed_folders_durable_again(on_disk, monkeypatch, tmp
     copy = shutil.copytree(on_disk.path, tmp_path_factory.mktemp("copy") / "drive")
     shutil.rmtree(copy / "shards/01")
     synced = []
-    monkeypatch.setattr(directories, "_sync", synced.append)
+    monkeypatch.setattr(directories, "sync_directory", synced.append)
     directory = directories.Directory(copy, on_disk.cluster)
     directory.survey()
 
