@@ -123,6 +123,7 @@ class DriveAdmin(KeptAdmin):
         "free_bytes",
         "trash_bytes",
         "device",
+        "disks",
         "gone_since",
         "last_seen",
     )

@@ -114,6 +114,12 @@ class Drive(models.Model):
     device = models.BigIntegerField(
         null=True, help_text="st_dev; drives with the same value share a file system"
     )
+    disks = ArrayField(
+        models.TextField(),
+        null=True,
+        blank=True,
+        help_text="Its host's names of the physical disks below it; empty if unknown",
+    )
     gone_since = models.DateTimeField(null=True, blank=True)
     last_seen = models.DateTimeField(null=True)
 

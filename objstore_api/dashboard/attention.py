@@ -42,6 +42,7 @@ from storage_nodes.cluster.status_text import unreadable_advice
 from storage_nodes.cluster.tolerance import tolerance
 from storage_nodes.models import Drive, Node
 from storage_nodes.policy import policy
+from storage_nodes.volumes.failure_domains import UNKNOWN_DISKS
 
 _STALE = timedelta(seconds=15)
 _FULL_SOON = timedelta(days=30)
@@ -171,6 +172,13 @@ def shared_disk_warning() -> str:
                 outcome = f"Data under {default.name} survives losing only {spare}"
             return f"The {drives} share {disks} disks. {outcome}."
     return ""
+
+
+def unknown_disk_note() -> str:
+    """Says that drives which seem independent may not be. It is empty if all disks are known."""
+    views = [view for view in capacity.drive_views() if view.state not in LOST]
+    is_uncertain = len({view.disk for view in views}) > 1 and not all(view.disks for view in views)
+    return UNKNOWN_DISKS if is_uncertain else ""
 
 
 def _shared_disks() -> Iterator[Finding]:

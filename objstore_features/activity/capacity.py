@@ -12,7 +12,8 @@ from objstore_core.base import clock
 from objstore_core.django_helpers import statements
 from objstore_core.jobs import trusted_clock
 from objstore_features.activity.models import CapacitySample
-from storage_nodes.cluster.inventory import DRIVES, DriveView, drive_view
+from storage_nodes.cluster import inventory
+from storage_nodes.cluster.inventory import DRIVES, DriveView
 from storage_nodes.cluster.redundancy import LOST
 
 RETENTION = timedelta(days=30)
@@ -29,12 +30,12 @@ class Forecast:
 
 
 def drive_views() -> list[DriveView]:
-    return [drive_view(row) for row in statements.rows(DRIVES)]
+    return inventory.drive_views(statements.rows(DRIVES))
 
 
 def current() -> CapacitySample:
-    """An unsaved sample. Drives that share a disk count once."""
-    disks = {view.disk: view for view in drive_views() if view.state not in LOST}.values()
+    """An unsaved sample. Drives that share a file system count once."""
+    disks = {view.file_system: view for view in drive_views() if view.state not in LOST}.values()
     size = sum(disk.size_bytes for disk in disks)
     free = sum(disk.free_bytes for disk in disks)
     return CapacitySample(at=clock.now(), size_bytes=size, used_bytes=size - free)

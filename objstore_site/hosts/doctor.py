@@ -7,7 +7,6 @@ import os
 from collections.abc import Callable, Iterator
 from pathlib import Path
 
-import psutil
 from django.db import DatabaseError, connection
 from django.db.migrations.executor import MigrationExecutor
 
@@ -38,14 +37,13 @@ from storage_nodes.models import Drive, Node
 from storage_nodes.node import keyfile
 from storage_nodes.node.host import this_host
 from storage_nodes.stores.http import HttpNode
-from storage_nodes.volumes import system_disk
+from storage_nodes.volumes import failure_domains, probe, system_disk, volume
 
 MAX_SKEW_S = 2.0
 NEEDS_DATABASE = Finding("This check needs the database.", "Fix that first.", "warning")
 _SYNC_CLOCKS = "Run chrony or systemd-timesyncd on every host."
 _COPY_KEYS = "Restore the keys directory from a backup or from another host."
 _REACH_PROVIDER = "Give this host the OBJSTORE_KMS_* settings and access to the provider."
-_LOCAL_FILE_SYSTEMS = ("ext4", "xfs", "btrfs", "zfs")
 
 
 def examine(config: Config) -> dict[str, list[Finding]]:
@@ -167,12 +165,12 @@ async def _node(node: Node, drives: list[Drive], secret: bytes) -> list[Finding]
 
 
 def _file_systems(config: Config) -> Iterator[Finding]:
-    kinds = {Path(mount.mountpoint): mount.fstype for mount in psutil.disk_partitions(all=True)}
-    counts: dict[Path, int] = {}
-    for drive in Drive.objects.filter(node__host=this_host()).exclude(state=Drive.State.REMOVED):
+    drives = Drive.objects.filter(node__host=this_host()).exclude(state=Drive.State.REMOVED)
+    responsive = probe.responsive(Path(drive.path) for drive in drives)
+    volumes = []
+    for drive in (one for one in drives if Path(one.path) in responsive):
         path = Path(os.path.realpath(drive.path))
-        mount = next((one for one in (path, *path.parents) if one in kinds), Path("/"))
-        counts[mount] = counts.get(mount, 0) + 1
+        volumes.append(volume.describe(path))
         # A trial store keeps its drives in its home, on purpose.
         is_trial = path.is_relative_to(config.home.resolve() / "drives")
         if not is_trial and path.is_dir() and system_disk.holds(path):
@@ -181,19 +179,29 @@ def _file_systems(config: Config) -> Iterator[Finding]:
                 f"{system_disk.REMEDY} To move it, add the right disk and drain this drive.",
                 "warning",
             )
-    for mount, count in counts.items():
-        if (kind := kinds.get(mount, "unknown")) not in _LOCAL_FILE_SYSTEMS:
-            yield Finding(
-                f"Drives on {mount} ({kind}) may not keep their data.",
-                "Use a local disk with XFS or ext4.",
-                "warning",
-            )
-        if count > 1:
-            yield Finding(
-                f"{count} drives share {mount} and fail together.",
-                "Give each drive a disk.",
-                "warning",
-            )
+    yield from _volume_findings(volumes)
+
+
+def _volume_findings(volumes: list[volume.Volume]) -> Iterator[Finding]:
+    """`volumes` has the volume of each drive."""
+    for one in dict.fromkeys(volumes):
+        drives = f"Drives on {one.mount_point} ({one.kind or 'unknown'})"
+        if one.is_volatile:
+            fix = "Use a local disk with XFS or ext4."
+            yield Finding(f"{drives} may not keep their data.", fix, "warning")
+        elif not one.is_local:
+            text = f"{drives} survive a power cut only if that file system honours fsync."
+            yield Finding(text, "See the manual's table of file systems.", "warning")
+    domains = failure_domains.group((one.device, one.disks) for one in volumes)
+    for domain in sorted(set(domains.values())):
+        members = [one for one in volumes if domains[one.device] == domain]
+        if len(members) > 1:
+            disks = sorted({name for one in members for name in one.disks})
+            shared = ", ".join(disks) or members[0].mount_point
+            text = f"{len(members)} drives share {shared} and fail together."
+            yield Finding(text, "Give each drive a disk.", "warning")
+    if len(set(domains.values())) > 1 and not all(one.disks for one in volumes):
+        yield Finding(failure_domains.UNKNOWN_DISKS, "Check that each has its own.", "warning")
 
 
 _CHECKS: dict[str, tuple[Callable[[Config], Iterator[Finding]], str]] = {

@@ -4,11 +4,20 @@ from __future__ import annotations
 
 import importlib
 from collections.abc import Hashable, Sequence
+from dataclasses import dataclass
 
 from objstore_core.base.config import Config
 from objstore_core.base.wording import counted
 from objstore_site.home import membership
 from storage_nodes.policy import StoragePolicy
+from storage_nodes.volumes import failure_domains
+
+
+@dataclass(frozen=True)
+class UnknownDisk:
+    """Stands for the physical disk of a file system that does not show it."""
+
+    file_system: Hashable
 
 
 def describe_durability(
@@ -18,7 +27,7 @@ def describe_durability(
     is_one_drive_home: bool = False,
     will_gain_redundancy: bool = False,
 ) -> str:
-    """A few lines about new buckets; `devices` has the device number of each drive present."""
+    """A few lines about new buckets; `devices` has the physical disk of each drive present."""
     count = len(devices)
     if will_gain_redundancy and count > 1:
         return (
@@ -48,6 +57,8 @@ def describe_durability(
         lines.append("All drives are on one disk: nothing survives the loss of that disk.")
     elif file_systems < count:
         lines.append(f"The drives share {file_systems} disks: one failure can take several drives.")
+    if file_systems > 1 and any(isinstance(one, UnknownDisk) for one in devices):
+        lines.append(failure_domains.UNKNOWN_DISKS)
     return "\n".join(lines)
 
 

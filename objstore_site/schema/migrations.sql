@@ -1001,6 +1001,7 @@ BEGIN
     UPDATE drive d SET
         node_id = the_node, path = s.path, reason = s.reason, last_seen = now(), gone_since = NULL,
         size_bytes = s.size, free_bytes = s.free, trash_bytes = coalesce(s.trash, 0), device = s.device,
+        disks = s.disks,
         state = CASE
             WHEN s.state = 'fenced' THEN 'fenced'
             WHEN d.draining THEN 'draining'
@@ -1008,7 +1009,7 @@ BEGIN
         END
       FROM jsonb_to_recordset(seen) AS s (
           uuid uuid, path text, state text, reason text, size bigint, free bigint, trash bigint,
-          device bigint)
+          device bigint, disks text[])
      WHERE d.uuid = s.uuid AND s.state IN ('serving', 'fenced') AND d.state <> 'removed';
 END
 $$;
@@ -5095,6 +5096,7 @@ BEGIN
     UPDATE drive d SET
         node_id = the_node, path = s.path, reason = s.reason, last_seen = now(), gone_since = NULL,
         size_bytes = s.size, free_bytes = s.free, trash_bytes = coalesce(s.trash, 0), device = s.device,
+        disks = s.disks,
         state = CASE
             WHEN s.state = 'fenced' THEN 'fenced'
             WHEN d.draining THEN 'draining'
@@ -5102,7 +5104,7 @@ BEGIN
         END
       FROM jsonb_to_recordset(seen) AS s (
           uuid uuid, path text, state text, reason text, size bigint, free bigint, trash bigint,
-          device bigint)
+          device bigint, disks text[])
      WHERE d.uuid = s.uuid AND s.state IN ('serving', 'fenced') AND d.state <> 'removed';
 END
 $$;
@@ -5241,6 +5243,9 @@ ALTER TABLE "drive_coverage" ADD COLUMN "has_newer_rules" boolean NULL;
 CREATE TABLE "compression" ("id" smallint NOT NULL PRIMARY KEY, "enabled" boolean NOT NULL, CONSTRAINT "compression_one_row" CHECK ("id" = 1));
 ALTER TABLE "segment" ADD COLUMN "stored_size" bigint NULL;
 ALTER TABLE "segment" ADD COLUMN "is_incompressible" boolean DEFAULT false NOT NULL;
+
+-- migration storage_nodes.0020_drive_disks
+ALTER TABLE "drive" ADD COLUMN "disks" text[] NULL;
 
 -- migration tenants.0009_key_names
 ALTER TABLE "access_key" ADD COLUMN "name" text DEFAULT '' NOT NULL;

@@ -9,6 +9,7 @@ from typing import Any
 from objstore_core.base.version import VERSION
 from objstore_core.base.wording import counted
 from storage_nodes.cluster.status_text import size_text
+from storage_nodes.volumes import failure_domains
 
 
 class State(StrEnum):
@@ -52,6 +53,7 @@ class Report:
     nodes: dict[str, int] | None = None
     drives: dict[str, int] | None = None
     capacity: dict[str, int] | None = None
+    unknown_disks: int = 0
     survives: dict[str, int] | None = None
     database_standbys: int | None = None
     service: str | None = None
@@ -87,7 +89,7 @@ class Report:
         facts = {"Home": self.home, "S3": self.s3_url, "Console": self.console_url}
         if self.nodes and self.drives and self.capacity:
             free, size = (size_text(self.capacity[name]) for name in ("free_bytes", "size_bytes"))
-            disks = counted(self.capacity["disks"], "physical disk")
+            disks = failure_domains.count_text(self.capacity["disks"], self.unknown_disks)
             facts["Nodes"] = "{up} of {total} up".format(**self.nodes)
             facts["Drives"] = f"{self.drives['up']} of {self.drives['total']} up, on {disks}"
             facts["Space"] = f"{free} free of {size}, before redundancy"
@@ -98,6 +100,11 @@ class Report:
                 if count
                 else "The loss of one physical disk can lose data."
             )
+            if count and self.unknown_disks:
+                spare = counted(count, "file system")
+                facts["Redundancy"] = (
+                    f"Object data survives the loss of {spare}. {failure_domains.UNKNOWN_DISKS}"
+                )
         if self.database_standbys is not None:
             facts["Database"] = (
                 f"It has {counted(self.database_standbys, 'synchronous standby server')}."

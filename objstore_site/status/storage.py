@@ -33,6 +33,7 @@ def add_storage(
     report.nodes = {"up": len(nodes) - len(silent), "total": len(nodes)}
     report.drives = {"up": len(drives) - len(down), "total": len(drives)}
     report.capacity = cluster["capacity"]
+    report.unknown_disks = cluster.get("unknown_disks", 0)
     report.database_standbys = cluster["metadata"]["synchronous_standbys"]
     if len(down) == len(drives):
         report.problems.append(Problem(State.UNAVAILABLE, "No drive is in service.", _SEE_DRIVES))

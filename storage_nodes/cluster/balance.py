@@ -148,7 +148,8 @@ def _excess(held: list[Candidate], rules: StoragePolicy) -> list[int]:
 
 
 def _is_as_safe(new: list[Candidate], old: list[Candidate], rules: StoragePolicy) -> bool:
+    disks = Counter(map(placement.disk_of, new)), Counter(map(placement.disk_of, old))
     return _excess(new, rules) <= _excess(old, rules) and all(
         losses_survived(after, rules.parity) >= losses_survived(before, rules.parity)
-        for after, before in zip(_domains(new), _domains(old), strict=True)
+        for after, before in (*zip(_domains(new), _domains(old), strict=True), disks)
     )

@@ -8,10 +8,12 @@ When the database does not answer, the last view stays: drives that fail say so 
 
 import asyncio
 import logging
-from collections import Counter
+from collections import Counter, defaultdict
+from collections.abc import Iterable
 from contextlib import suppress
-from dataclasses import dataclass
+from dataclasses import dataclass, replace
 from pathlib import Path
+from typing import Any
 from uuid import UUID
 
 import psycopg
@@ -29,6 +31,7 @@ from storage_nodes.stores.base import ShardStore
 from storage_nodes.stores.http import HttpNode, HttpShardStore
 from storage_nodes.stores.local import LocalShardStore
 from storage_nodes.stores.local_sockets import LocalSockets, NodeSocket
+from storage_nodes.volumes import failure_domains
 
 log = logging.getLogger(__name__)
 _REFRESH_S = 1.0
@@ -36,7 +39,8 @@ _PROBE_S = 3.0
 
 DRIVES = """
     SELECT d.id, d.uuid, d.state, d.weight, d.size_bytes, d.free_bytes, d.device,
-           n.id, n.zone_id, n.address, n.socket, n.host, n.state, d.group_name, d.trash_bytes
+           n.id, n.zone_id, n.address, n.socket, n.host, n.state, d.group_name, d.trash_bytes,
+           d.disks
       FROM drive d JOIN node n ON n.id = d.node_id WHERE d.state <> 'removed' ORDER BY d.id
 """
 # One standby may fail, but a commit waits for the last one. See `database_disks`.
@@ -74,6 +78,9 @@ class DriveView:
     node_state: str
     group: str
     trash_bytes: int
+    disks: tuple[str, ...] = ()
+    # The `device` that stands for all file systems with which this one shares a disk.
+    disk_device: int | None = None
 
     @property
     def available_bytes(self) -> int:
@@ -87,7 +94,14 @@ class DriveView:
 
     @property
     def disk(self) -> tuple[str, int]:
-        """The physical disk: drives of one file system share it."""
+        """The physical disk or array. Where that is unknown, the file system stands for it."""
+        if self.device is None or self.disk_device is None:
+            return self.file_system
+        return self.host, self.disk_device
+
+    @property
+    def file_system(self) -> tuple[str, int]:
+        """Equal for drives that share their capacity."""
         return self.host, self.device if self.device is not None else -self.id
 
     def can_take(self, segment_size: int) -> bool:
@@ -168,7 +182,7 @@ class Inventory:
     async def refresh(self) -> None:
         """Read the rows now."""
         rows = await self._lanes.fetch(MISC, _REFRESH)
-        self.drives = {row[0]: drive_view(row[:-2]) for row in rows}
+        self.drives = {view.id: view for view in drive_views(row[:-2] for row in rows)}
         self.is_database_full = bool(rows and rows[0][-1])
         self.is_database_outdated = bool(rows and rows[0][-2]) and not self._serves_outdated
         if self.is_database_outdated:
@@ -301,6 +315,27 @@ class _Routes:
 
 
 def drive_view(row: tuple[object, ...]) -> DriveView:
-    """The drive in a row of `DRIVES`."""
-    names = tuple(DriveView.__slots__)
-    return DriveView(**dict(zip(names, row, strict=True)))  # type: ignore[arg-type]  # the order of DRIVES
+    """The drive in a row of `DRIVES`. Only `drive_views` finds the disks that it shares."""
+    fields: dict[str, Any] = dict(zip(DriveView.__slots__, row, strict=False))
+    fields["disks"] = tuple(fields.get("disks") or ())
+    return DriveView(**fields)
+
+
+def drive_views(rows: Iterable[tuple[object, ...]]) -> list[DriveView]:
+    """The drives in all rows of `DRIVES`."""
+    views = list(map(drive_view, rows))
+    volumes = defaultdict(list)
+    for view in views:
+        # The names of a lost drive's disks may belong to other disks by now.
+        if view.device is not None and view.state != "gone":
+            volumes[view.host].append((view.device, view.disks))
+    shared = {
+        (host, device): lowest
+        for host, found in volumes.items()
+        for device, lowest in failure_domains.group(found).items()
+        if device != lowest
+    }
+    return [
+        replace(view, disk_device=shared[view.file_system]) if view.file_system in shared else view
+        for view in views
+    ]

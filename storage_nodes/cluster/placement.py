@@ -7,7 +7,7 @@ weight, a new drive takes only what it now wins, and a drive that leaves moves o
 
 Only drives of the policy's group are used, and two shards of a segment never share a drive. A zone
 gets more than `policy.zone_cap` shards only when there are too few zones. Within that limit, shards
-are spread evenly over hosts, and then over their nodes.
+are spread evenly over hosts, and then over their nodes and their physical disks.
 
 Here: pure arithmetic. Not here: which drives are healthy (the caller gives those), moving bytes.
 """
@@ -61,6 +61,11 @@ Drive = TypeVar("Drive", bound=Candidate)
 def machine_of(zone: int, address: str) -> tuple[int, str]:
     """Nodes at one address share a host, unless their zones say that they stand for several."""
     return zone, address.rpartition(":")[0]
+
+
+def disk_of(drive: Candidate) -> object:
+    """The drive's physical disk. A candidate that names none has a disk of its own."""
+    return getattr(drive, "disk", drive.id)
 
 
 class Spread(NamedTuple):
@@ -146,17 +151,24 @@ def _choose(
     zones = Counter(drive.zone for drive in kept)
     hosts = Counter(drive.machine for drive in kept)
     nodes = Counter(drive.node for drive in kept)
+    disks = Counter(map(disk_of, kept))
     waiting = list(ranked)
     chosen: list[int] = []
     while waiting and len(chosen) < count:
         crowding = [
-            (max(zones[one.zone] + 1, zone_cap), hosts[one.machine], nodes[one.node])
+            (
+                max(zones[one.zone] + 1, zone_cap),
+                hosts[one.machine],
+                nodes[one.node],
+                disks[disk_of(one)],
+            )
             for one in waiting
         ]
         drive = waiting.pop(crowding.index(min(crowding)))
         zones[drive.zone] += 1
         hosts[drive.machine] += 1
         nodes[drive.node] += 1
+        disks[disk_of(drive)] += 1
         chosen.append(drive.id)
     return chosen
 

@@ -6,7 +6,7 @@ from collections.abc import Sequence
 
 from objstore_core.django_helpers import statements
 from objstore_core.tenants import audit
-from storage_nodes.cluster.inventory import DRIVES, DriveView, drive_view
+from storage_nodes.cluster.inventory import DRIVES, DriveView, drive_views
 from storage_nodes.cluster.policy_choice import best_for
 from storage_nodes.models import DefaultPolicy, Drive
 from storage_nodes.policy import DEFAULT_GROUP
@@ -18,7 +18,7 @@ _SUBJECT = "store"
 def drives_in_service() -> list[DriveView]:
     """The drives that data is meant to be on, of all groups. Failed ones count until removed."""
     leaving = set(Drive.objects.filter(draining=True).values_list("pk", flat=True))
-    views = map(drive_view, statements.rows(DRIVES))
+    views = drive_views(statements.rows(DRIVES))
     return [view for view in views if view.weight > 0 and view.id not in leaving]
 
 

@@ -28,6 +28,7 @@ from storage_nodes.node.host import this_host
 from storage_nodes.node.identity import DriveRefused, Identity, format_drive, read_identity
 from storage_nodes.node.keyfile import NodeKey, load_or_create
 from storage_nodes.policy import DEFAULT_GROUP, group_name
+from storage_nodes.volumes import volume
 
 
 @dataclass(frozen=True, kw_only=True)
@@ -199,11 +200,12 @@ def _node_row(zone: str, name: str, address: str, socket: Path | None) -> Node:
 
 def drive_row(node: Node, path: Path, uuid: UUID, group: str) -> Drive:
     """The row of a drive that is in place; a removed one is not brought back."""
-    found = os.statvfs(path)
+    found, described = os.statvfs(path), volume.describe(path)
     said = {
         "node": node,
         "path": str(path),
-        "device": os.stat(path).st_dev,
+        "device": described.device,
+        "disks": list(described.disks),
         "size_bytes": found.f_blocks * found.f_frsize,
         "free_bytes": _free(found),
         "last_seen": clock.now(),

@@ -18,7 +18,7 @@ from objstore_core.django_helpers import statements
 from objstore_core.jobs import feed_status, trusted_clock
 from storage_nodes.cluster import default_policy, exposure, holds, survey
 from storage_nodes.cluster.capacity import is_full
-from storage_nodes.cluster.inventory import DRIVES, DriveView, drive_view
+from storage_nodes.cluster.inventory import DRIVES, DriveView, drive_views
 from storage_nodes.cluster.placement import in_group
 from storage_nodes.cluster.redundancy import LOST
 from storage_nodes.cluster.retired import current_nodes
@@ -60,6 +60,7 @@ def status(*, scan: bool = False) -> dict[str, Any]:
         "feed": _feed(),
         "full": is_full(in_group(views, default), default.copies_fast, segment_size),
         "capacity": _capacity(views),
+        "unknown_disks": _unknown_disks(views),
         **measured,
         "observed": _observed(),
         "groups": _groups(views, default),
@@ -145,16 +146,23 @@ def _groups(views: list[DriveView], default: StoragePolicy) -> list[dict[str, An
 def _views() -> list[DriveView]:
     with connection.cursor() as cursor:
         cursor.execute(DRIVES)
-        return [drive_view(row) for row in cursor.fetchall()]
+        return drive_views(cursor.fetchall())
 
 
 def _capacity(views: Iterable[DriveView]) -> dict[str, int]:
-    """Sizes count once per physical disk."""
+    """Sizes count once per file system."""
     present = [view for view in views if view.state in ("active", "draining", "fenced")]
-    disks = {view.disk: view for view in present}
-    size = sum(view.size_bytes for view in disks.values())
-    free = sum(view.free_bytes for view in disks.values())
+    disks = {view.disk for view in present}
+    file_systems = {view.file_system: view for view in present}
+    size = sum(view.size_bytes for view in file_systems.values())
+    free = sum(view.free_bytes for view in file_systems.values())
     return {"disks": len(disks), "size_bytes": size, "free_bytes": free}
+
+
+def _unknown_disks(views: list[DriveView]) -> int:
+    """How many of the disks in `_capacity` are file systems whose physical disks are unknown."""
+    present = [view for view in views if view.state not in LOST]
+    return len({view.disk for view in present} - {view.disk for view in present if view.disks})
 
 
 def _zones(drives: list[Drive], views: list[DriveView]) -> list[dict[str, Any]]:

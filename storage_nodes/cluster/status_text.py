@@ -6,6 +6,7 @@ from typing import Any
 
 from objstore_core.base.wording import counted
 from objstore_core.django_helpers.commands import table
+from storage_nodes.volumes import failure_domains
 
 _FULL = "The store is full: uploads fail with 507. Delete objects or add drives."
 
@@ -96,11 +97,13 @@ def _promise(found: dict[str, Any]) -> list[str]:
         counted(promise["zones"], "zone"),
         counted(promise["disks"], "physical disk"),
     ]
+    is_uncertain = found.get("unknown_disks") and found["capacity"]["disks"] > 1
     fresh = counted(promise["until_coded"], "drive")
     return [
         f"Data written now ({promise['policy']}) survives the loss of {', '.join(losses[:-1])}",
         f"or {losses[-1]}.",
         promise["reason"],
+        *([failure_domains.UNKNOWN_DISKS] if is_uncertain else []),
         f"Until they are coded, small objects survive the loss of {fresh}."
         if promise["policy"].startswith("ec-")
         else f"When a write is acknowledged, it survives the loss of {fresh}.",
@@ -120,9 +123,10 @@ def _policies(found: dict[str, Any]) -> list[dict[str, Any]]:
 def _contents(found: dict[str, Any]) -> list[str]:
     capacity, segments = found["capacity"], found["segments"]
     count = sum(one["count"] for one in segments["states"].values())
+    disks = failure_domains.count_text(capacity["disks"], found.get("unknown_disks", 0))
     silent = segments["out_of_reach"]
     lines = [
-        f"{counted(capacity['disks'], 'physical disk')} of {size_text(capacity['size_bytes'])},"
+        f"{disks} of {size_text(capacity['size_bytes'])},"
         f" {size_text(capacity['free_bytes'])} free above the reserve.",
         f"{counted(count, 'segment')}, {segments['degraded']} degraded"
         + (f", {silent} of them with shards on a node that is down." if silent else "."),

@@ -4,7 +4,7 @@ Here: what placement would really do with the drives there are, judged by its wo
 Not here: what was written before (`redundancy`), the metadata's own tolerance.
 
 Losing a drive, a node, a zone or a physical disk loses all shards on it. Two drives on one file
-system are one disk, whatever they are called: the answer for disks is the honest one.
+system, or on partitions or volumes of one disk, count as one disk.
 Likewise, the nodes of one host count as one node.
 """
 
@@ -134,4 +134,5 @@ def _reason(
             f"With {zones} zone{'s' * (zones > 1)} one zone holds more shards than the policy can"
             " lose."
         )
-    return f"Every shard of a segment is on a separate disk, spread over {zones} zones."
+    unit = "disk" if all(getattr(drive, "disks", True) for drive in drives) else "file system"
+    return f"Every shard of a segment is on a separate {unit}, spread over {zones} zones."

@@ -83,6 +83,7 @@ TABLES = (
             "free_bytes",
             "trash_bytes",
             "device",
+            "disks",
             "gone_since",
             "last_seen",
         ),

@@ -16,7 +16,7 @@ from objstore_core.base.observability import metrics
 from objstore_core.base.wording import counted
 from objstore_core.django_helpers import interfaces, statements
 from storage_nodes.cluster import default_policy, survey
-from storage_nodes.cluster.inventory import DRIVES, DriveView, drive_view
+from storage_nodes.cluster.inventory import DRIVES, DriveView, drive_views
 from storage_nodes.cluster.members import Members, Mode, Problem
 from storage_nodes.cluster.placement import in_group
 from storage_nodes.cluster.tolerance import losses_by_unit
@@ -87,7 +87,7 @@ def current(stored: dict[str, Any] | None = None) -> Availability:
         return Availability(
             members=members, survives_a_host=False, survives_a_zone=False, reason=reason
         )
-    drives = [drive_view(row) for row in statements.rows(DRIVES)]
+    drives = drive_views(statements.rows(DRIVES))
     spare = _spare(stored) if stored else _surveyed_spare(drives)
     if obstacle := _drives_obstacle("host", drives, spare):
         return Availability(

@@ -47,6 +47,7 @@ class ClusterView(PageView):
             "default_policy": DefaultPolicy.objects.first(),
             "is_compressing": compression.is_enabled(),
             "shared_disks": attention.shared_disk_warning(),
+            "unknown_disks": attention.unknown_disk_note(),
         }
         return self.render("dashboard/cluster/cluster.html", context)
 

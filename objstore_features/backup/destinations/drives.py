@@ -217,7 +217,7 @@ def _place(row: Drive) -> _Place:
     node = row.node
     host = machine_of(node.zone_id, node.address)
     return _Place(
-        domains=(node.zone_id, host, node.pk, row.device, row.pk),
+        domains=(node.zone_id, host, node.pk, tuple(row.disks or [row.device]), row.pk),
         free_bytes=row.free_bytes,
         is_writable=row.state == Drive.State.ACTIVE and row.weight > 0,
         is_leaving=row.draining or row.state == Drive.State.FENCED,

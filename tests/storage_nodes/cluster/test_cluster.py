@@ -56,7 +56,7 @@ def test_drives_on_disks_of_their_own_are_told_apart_by_machine(
     for node in Node.objects.all():
         Node.objects.filter(pk=node.pk).update(host=node.name)
     for number, drive in enumerate(three_zones):
-        Drive.objects.filter(pk=drive.pk).update(device=number % 4)
+        Drive.objects.filter(pk=drive.pk).update(device=number % 4, disks=[f"sd{number % 4}"])
     found = run_json("cluster", "status")
 
     assert found["capacity"]["disks"] == 12

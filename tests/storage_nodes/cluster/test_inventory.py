@@ -1,5 +1,6 @@
 """The cluster's drives as a gateway sees them."""
 
+import errno
 from collections.abc import AsyncIterator, Iterator
 from contextlib import asynccontextmanager
 from uuid import uuid4
@@ -168,3 +169,14 @@ async def test_drives_that_this_process_cannot_reach_are_not_counted(node, rows)
             await found.refresh()
 
             assert await found.count_reachable(2) == 0
+
+
+@pytest.mark.parametrize("descriptors", [True, False])
+async def test_a_fenced_drive_is_not_counted_although_its_row_is_active(rows, descriptors):
+    with running_node() as node:
+        async with inventory(node, rows, descriptors=descriptors) as found:
+            for one in found.drives:
+                await found.store(one).report_error(ShardName(uuid4(), 1, 0), errno.EIO)
+
+            assert await found.count_reachable(1) == 0
+            assert found.has_fenced_drive("default")

@@ -75,7 +75,7 @@ def test_the_estimates_count_disks_and_not_drives(spread):
     assert any("disk" in one["change"] for one in store["for_durability"])
     assert (of_object["spare_disks"], round(of_object["yearly_loss"], 2)) == (0, 0.02)
 
-    Drive.objects.update(device=F("id"))
+    Drive.objects.update(device=F("id"), disks=None)
     store, of_object = estimates()
     assert 0 < store["causes"]["disks"] < 1e-9
     assert of_object["spare_disks"] == 2

@@ -15,7 +15,7 @@ from objstore_core.django_helpers import statements
 from objstore_core.jobs.catalogue import REPAIR, SCRUB
 from objstore_core.jobs.models import JobFamily
 from storage_nodes.cluster import default_policy, exposure
-from storage_nodes.cluster.inventory import DRIVES, DriveView, drive_view
+from storage_nodes.cluster.inventory import DRIVES, DriveView, drive_views
 from storage_nodes.cluster.redundancy import LOST
 from storage_nodes.maintenance.layouts import SHARD_BYTES
 from storage_nodes.policy import StoragePolicy, policy
@@ -60,7 +60,7 @@ class Facts:
     @classmethod
     def read(cls, stated: Assumptions, version_id: UUID | None = None) -> Facts:
         """For one version, or else for the whole store, whose segments it scans."""
-        drives = [one for one in map(drive_view, statements.rows(DRIVES)) if one.state not in LOST]
+        drives = [one for one in drive_views(statements.rows(DRIVES)) if one.state not in LOST]
         stored = [
             Stored(policy(name), Layout(tuple(shape), *rest))
             for name, shape, *rest in exposure.by_disk(drives, version_id)
@@ -80,9 +80,10 @@ class Facts:
         )
 
     def disk_sizes(self, group: str) -> list[int]:
-        return list(
-            {one.disk: one.size_bytes for one in self.drives if one.group == group}.values()
-        )
+        sizes: Counter[tuple[str, int]] = Counter()
+        for drive in {one.file_system: one for one in self.drives if one.group == group}.values():
+            sizes[drive.disk] += drive.size_bytes
+        return list(sizes.values())
 
     def repair_s(self, group: str, width: int, stated: Assumptions) -> float:
         """From the failure of the largest disk, when it is full, until redundancy is back."""
