@@ -11,6 +11,7 @@ import pytest
 from objects.services.reports.readiness import Readiness
 from objstore_core.base.config import Config
 from objstore_core.base.db.pools import Lanes
+from objstore_core.base.readiness_codes import ReadinessCode
 from tests.support.local_store import wait_for
 
 PATIENCE_S = 120.0
@@ -21,7 +22,9 @@ class Store:
     def __init__(self, url: str) -> None:
         patient = {"DATABASE_URL": url, "OBJSTORE_DATABASE_CONNECT_TIMEOUT_S": "120"}
         self.lanes = Lanes(Config.from_env(patient).database)
-        self.segments = SimpleNamespace(is_database_outdated=False)
+        self.segments = SimpleNamespace(
+            is_database_outdated=False, has_fenced_drive=lambda _: False
+        )
 
     async def ask(self, question):
         return await asyncio.to_thread(question)
@@ -59,3 +62,12 @@ async def test_a_database_that_does_not_answer_is_named(
 
     assert await readiness.problems() == ["the database is unreachable"]
     await readiness.close()
+
+
+async def test_the_code_tells_fenced_drives_from_missing_ones(store: Store) -> None:
+    missing = await Readiness(store, "", answer_within_s=PATIENCE_S).check()
+    store.segments.has_fenced_drive = lambda _: True
+    fenced = await Readiness(store, "", answer_within_s=PATIENCE_S).check()
+
+    assert missing.code is ReadinessCode.TOO_FEW_DRIVES
+    assert fenced.code is ReadinessCode.WRITE_TEST_FAILED

@@ -55,3 +55,10 @@ def test_the_lowest_memory_limit_applies(tree, membership, files, is_own):
 def test_cores_are_the_lower_of_quota_and_affinity(tree, monkeypatch, membership, files, expected):
     monkeypatch.setattr(os, "sched_getaffinity", lambda pid: range(8))
     assert host_limits.cores(*tree(membership, files)) == expected
+
+
+def test_a_limit_that_only_meminfo_shows_counts(tmp_path, monkeypatch):
+    (tmp_path / "meminfo").write_text("MemTotal:         262144 kB\nMemFree:  1024 kB\n")
+    monkeypatch.setattr(host_limits, "MEMINFO", tmp_path / "meminfo")
+
+    assert host_limits.memory_bytes(tmp_path, tmp_path / "none") == 256 << 20
