@@ -2,7 +2,6 @@
 
 from __future__ import annotations
 
-import os
 import sys
 import traceback
 from collections.abc import Iterator
@@ -21,8 +20,8 @@ class ExitCode(IntEnum):
     """The values are those of sysexits.h."""
 
     FAILED = 1
-    DATABASE_DAMAGED = os.EX_DATAERR
-    SERVER_UNAVAILABLE = os.EX_UNAVAILABLE
+    DATABASE_DAMAGED = 65
+    SERVER_UNAVAILABLE = 69
 
 
 def causes(error: BaseException | None) -> Iterator[BaseException]:

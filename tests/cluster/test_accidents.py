@@ -22,6 +22,11 @@ def test_a_running_store_follows_its_disks():
     assert in_mount_namespace("tests.support.accidents_while_running") == "followed"
 
 
+@pytest.mark.extended
+def test_an_added_drive_is_waited_for_taken_back_and_outlives_the_home():
+    assert in_mount_namespace("tests.support.surviving_drive") == "survived"
+
+
 @pytest.mark.parametrize(
     "arguments",
     [

@@ -57,7 +57,43 @@ def first_console_page(store):
     return wait_for(answers, "the console", tail=store.log_tail)[0]
 
 
-def test_an_old_copy_of_the_database_serves_and_collects_nothing_until_it_is_reconciled():
+def start_without_merging(store, s3, key, bodies):
+    """Once because the start cannot merge, and once because it is told not to."""
+    shards = set(files(store, "shards/*/*/*"))
+    for file in shards:
+        os.utime(file, (time.time() - 2 * 86_400,) * 2)
+
+    journals = {file.parent for file in files(store, "journal/*")}
+    for journal in journals:  # without it, the start cannot take the newer data in
+        journal.rename(journal.with_name("hidden"))
+    store.start(wait=False)
+    assert first_answer(store, key) == "OutdatedDatabase"
+    wait_for(lambda: "objstore reconcile" in (store.home / "runner.log").read_text(), "advice")
+    assert not store.is_ready()
+    console = first_console_page(store)
+    assert (console.status_code, "objstore reconcile" in console.text) == (503, True)
+    status = store.command("status").stdout
+    assert ("requests are refused" in status, "--accept-gaps" in status) == (True, True)
+    store.stop()
+    for journal in journals:
+        shutil.copytree(journal.with_name("hidden"), journal, dirs_exist_ok=True)
+
+    store.configure("OBJSTORE_DATABASE_SERVE_OUTDATED", "true")
+    store.start()
+    bodies["meanwhile"] = b"written to the old copy"
+    s3.put_object(Bucket="kept", Key="meanwhile", Body=bodies["meanwhile"])
+    wait_for(lambda: ask(store, "SELECT history_is_in_doubt()") == [True], "the hold")
+    assert "objstore reconcile" in store.command("status").stdout
+    store.manage("jobs", "run", "collect", "--wait")
+    assert shards <= set(files(store, "shards/*/*/*"))
+    assert "already running" in store.command("reconcile").stderr
+    store.stop()
+
+    store.configure("OBJSTORE_DATABASE_SERVE_OUTDATED", "false")
+
+
+@pytest.mark.parametrize("is_delayed", [False, pytest.param(True, marks=pytest.mark.extended)])
+def test_an_old_copy_of_the_database_serves_and_collects_nothing_until_it_is_reconciled(is_delayed):
     with running_store(SMALL) as store:
         s3, data = patient_client(store), store.home / "postgresql"
         bodies = {name: os.urandom(size) for name, size in (("old", 900_000), ("tiny", 10))}
@@ -78,37 +114,9 @@ def test_an_old_copy_of_the_database_serves_and_collects_nothing_until_it_is_rec
         store.configure("OBJSTORE_NODES_POLL_S", "1")
         shutil.rmtree(data)
         (store.home / "copy").rename(data)
-        shards = set(files(store, "shards/*/*/*"))
-        for file in shards:
-            os.utime(file, (time.time() - 2 * 86_400,) * 2)
+        if is_delayed:
+            start_without_merging(store, s3, key, bodies)
 
-        journals = {file.parent for file in files(store, "journal/*")}
-        for journal in journals:  # without it, the start cannot take the newer data in
-            journal.rename(journal.with_name("hidden"))
-        store.start(wait=False)
-        assert first_answer(store, key) == "OutdatedDatabase"
-        wait_for(lambda: "objstore reconcile" in (store.home / "runner.log").read_text(), "advice")
-        assert not store.is_ready()
-        console = first_console_page(store)
-        assert (console.status_code, "objstore reconcile" in console.text) == (503, True)
-        status = store.command("status").stdout
-        assert ("requests are refused" in status, "--accept-gaps" in status) == (True, True)
-        store.stop()
-        for journal in journals:
-            shutil.copytree(journal.with_name("hidden"), journal, dirs_exist_ok=True)
-
-        store.configure("OBJSTORE_DATABASE_SERVE_OUTDATED", "true")
-        store.start()
-        bodies["meanwhile"] = b"written to the old copy"
-        s3.put_object(Bucket="kept", Key="meanwhile", Body=bodies["meanwhile"])
-        wait_for(lambda: ask(store, "SELECT history_is_in_doubt()") == [True], "the hold")
-        assert "objstore reconcile" in store.command("status").stdout
-        store.manage("jobs", "run", "collect", "--wait")
-        assert shards <= set(files(store, "shards/*/*/*"))
-        assert "already running" in store.command("reconcile").stderr
-        store.stop()
-
-        store.configure("OBJSTORE_DATABASE_SERVE_OUTDATED", "false")
         merged = store.manage_json("reconcile", "--dry-run")["rolled_forward"]
 
         assert (merged["versions_added"], merged["versions_removed"]) == (2, 1)

@@ -70,6 +70,7 @@ def test_the_run_after_a_killed_runner_carries_on(store: LocalStore) -> None:
     assert _kept(store, "runner") == BODY
 
 
+@pytest.mark.extended  # CI kills a whole store in test_killed_container.py
 def test_everything_killed_at_once_is_carried_on_by_the_next_run(store: LocalStore) -> None:
     _put(store, "everything")
 
