@@ -70,6 +70,11 @@ def register_nodes(config: Config, address: str, paths: Sequence[Path], *, actor
         if paths:
             remember_drives(config.home, paths)
     own_paths = [path for drives in layout.values() for path in drives]
+    added_paths = dict(identities(added_drives.of_home(config.home), config))
+    for row in Drive.objects.filter(uuid__in=added_paths).exclude(pk__in=present):
+        registration.drive_row(row.node, added_paths[row.uuid], row.uuid, row.group)
+        present.append(row.pk)
+        own_paths.append(added_paths[row.uuid])
     drive_marks.compare(own_paths, load_or_create(config.nodes.key_file).cluster)
     unusable = [Drive.State.REMOVED, Drive.State.FENCED]
     usable = Drive.objects.filter(pk__in=present).exclude(state__in=unusable)

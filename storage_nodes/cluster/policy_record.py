@@ -4,6 +4,8 @@ from __future__ import annotations
 
 from collections.abc import Sequence
 
+from django.db.models import Exists, OuterRef, Q
+
 from objstore_core.django_helpers import statements
 from objstore_core.tenants import audit
 from storage_nodes.cluster.inventory import DRIVES, DriveView, drive_views
@@ -16,8 +18,15 @@ _SUBJECT = "store"
 
 
 def drives_in_service() -> list[DriveView]:
-    """The drives that data is meant to be on, of all groups. Failed ones count until removed."""
-    leaving = set(Drive.objects.filter(draining=True).values_list("pk", flat=True))
+    """The drives that data is meant to be on, of all groups.
+
+    A failed one counts until it is removed, or another drive has its path.
+    """
+    same_path = Drive.objects.filter(node=OuterRef("node"), path=OuterRef("path"))
+    others = same_path.exclude(state=Drive.State.REMOVED)
+    successors = others.filter(~Q(state=Drive.State.GONE) | Q(pk__gt=OuterRef("pk")))
+    is_replaced = Q(Exists(successors), state=Drive.State.GONE)
+    leaving = set(Drive.objects.filter(Q(draining=True) | is_replaced).values_list("pk", flat=True))
     views = drive_views(statements.rows(DRIVES))
     return [view for view in views if view.weight > 0 and view.id not in leaving]
 

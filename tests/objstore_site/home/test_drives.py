@@ -262,6 +262,26 @@ def test_a_replaced_drive_that_returns_is_taken_back(tmp_path, state):
     assert follow_disks() == follow_disks() == ["active", "active", "gone"]
 
 
+def test_a_replacement_does_not_count_as_a_further_drive():
+    prepare("a", "b")
+    Node.objects.update(last_seen=Now())
+    shutil.rmtree("b")
+
+    replacement.replace(Drive.objects.get(path__endswith="/b"), actor="test")
+    policy_service.review()
+
+    assert policy(default_policy.current()).width == 2
+
+
+def test_the_banner_counts_added_drives(single, home, tmp_path):
+    expansion.add_directory(Node.objects.get(), tmp_path / "added", 1)
+    policy_service.change("rep-2", actor="test")
+
+    prepare()
+
+    assert "rep-2 on 2 drives" in Home(home).durability.read_text()
+
+
 def test_a_drive_that_an_operator_removed_stays_removed():
     prepare("a", "b")
     Drive.objects.filter(path__endswith="/b").update(state="removed", gone_since=Now())
