@@ -75,6 +75,8 @@ class Staged:
 
         A row whose name another row has is left out; see `unplaced`.
         """
+        if not self.run(f"SELECT 1 FROM later.{table} LIMIT 1"):
+            return  # most tables are empty, and planning the statements below is costly
         where = where.replace("{key}", self.key(table))
         columns = schema.columns(self.connection, table)
         ignored = () if table == "segment" else BY_NAME[table].ignore
@@ -201,12 +203,13 @@ def staged(connection: Connection, journal: History) -> Iterator[Staged]:
     for table in BY_NAME:
         stage.run(f"ALTER TABLE {table} DISABLE TRIGGER USER")
     stage.run(_SOURCE, journal.lineage, journal.last.xid)
-    yield stage
-    _prune(stage)
-    if stage.run(_HOMELESS)[0][0]:
-        raise ConfigurationError("Some objects would lose their bucket. Nothing was changed.")
-    stage.run_file("finish.sql")
-    _raise_sequences(stage)
+    with schema.cached():  # disabling the triggers has locked the tables
+        yield stage
+        _prune(stage)
+        if stage.run(_HOMELESS)[0][0]:
+            raise ConfigurationError("Some objects would lose their bucket. Nothing was changed.")
+        stage.run_file("finish.sql")
+        _raise_sequences(stage)
     stage.run("SET CONSTRAINTS ALL IMMEDIATE")
     for table in BY_NAME:
         stage.run(f"ALTER TABLE {table} ENABLE TRIGGER USER")

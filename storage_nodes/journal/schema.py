@@ -2,7 +2,9 @@
 
 from __future__ import annotations
 
-from collections.abc import Iterable
+from collections.abc import Iterable, Iterator
+from contextlib import contextmanager
+from contextvars import ContextVar
 from typing import NamedTuple
 
 from psycopg import sql
@@ -48,9 +50,29 @@ class ForeignKey(NamedTuple):
     parent_column: str
 
 
+_cache: ContextVar[dict[tuple[Connection, str], list[Column]]] = ContextVar("columns")
+
+
+@contextmanager
+def cached() -> Iterator[None]:
+    """Query each table's columns only once inside the block.
+
+    The caller keeps `search_path` unchanged, and holds locks on the tables so that no migration
+    can alter them meanwhile.
+    """
+    token = _cache.set({})
+    try:
+        yield
+    finally:
+        _cache.reset(token)
+
+
 def columns(connection: Connection, table: str) -> list[Column]:
     """In the order of the table's row type."""
-    return [Column(*row) for row in connection.execute(_COLUMNS, [table])]
+    known = _cache.get({})
+    if (connection, table) not in known:
+        known[connection, table] = [Column(*row) for row in connection.execute(_COLUMNS, [table])]
+    return list(known[connection, table])
 
 
 def primary_key(connection: Connection, table: str) -> list[str]:

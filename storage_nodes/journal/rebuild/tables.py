@@ -94,13 +94,14 @@ def refuse_unless_empty(connection: Connection) -> None:
             )
 
 
+@schema.cached()
 def fill(connection: Connection, history: History, report: Report) -> None:
     """All tables but what only drives can tell."""
     _run(connection, "stage.sql")
     with without_indexes(connection, ("version", "extent")):
         for name in BY_NAME:
+            _triggers(connection, name, "DISABLE")  # locks the table before its columns are cached
             _prepare(connection, name)
-            _triggers(connection, name, "DISABLE")
         _stage(connection, history, report)
         for table in TABLES:
             if table.kind is not None:
