@@ -71,7 +71,7 @@ def pytest_configure(config: pytest.Config) -> None:
     assert settings.DATABASES
     # Not for workers to inherit: they must not load settings before they joined.
     del os.environ["DJANGO_SETTINGS_MODULE"]
-    # Django's work factor costs up to a second per password. Child processes keep it.
+    # Django's work factor costs up to a second per password. See also support/fast_passwords.
     PBKDF2PasswordHasher.iterations = 1000
     botocore_models.share()
 

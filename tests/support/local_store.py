@@ -275,6 +275,8 @@ class LocalStore:
             for name, value in os.environ.items()
             if not name.startswith(("OBJSTORE_", "DATABASE_URL", "REDIS_URL", "DJANGO_", "PYTEST"))
         }
+        if session.is_active():
+            kept.setdefault("PYTHONPATH", str(Path(__file__).with_name("fast_passwords")))
         s3, console, metrics, nodes = self._ports[:4]
         return {
             **kept,
