@@ -36,6 +36,10 @@ def open_and_check(store, source):
         store.start()
     else:
         rebuild(store)
+    check_contents(store, source)
+
+
+def check_contents(store, source):
     expected = json.loads((store.home / "expected.json").read_text())
     url, operator = store.console()
 

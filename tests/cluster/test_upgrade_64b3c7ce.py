@@ -25,30 +25,38 @@ pytestmark = [pytest.mark.cluster, pytest.mark.timeout(900)]
 @pytest.mark.parametrize("source", ["database", pytest.param("drives", marks=pytest.mark.extended)])
 def test_it_opens_and_its_unfinished_work_goes_on(source):
     with unpacked("64b3c7ce", SETTINGS) as store:
-        store._settings["OBJSTORE_APPLY"] = str(store.home / "first" / "store.yaml")
-        store.enable_swift()
-        store.enable_sftp()
+        enable_features(store)
         marks = {path: path.read_bytes() for path in store.home.glob("drives/**/history.json")}
         assert marks
         if source == "drives":
             import_keys(store)
         open_and_check(store, source)
-        expected = json.loads((store.home / "expected.json").read_text())
-        s3 = patient_client(store)
 
         wait_for(lambda: all(path.read_bytes() != old for path, old in marks.items()), "new marks")
-        assert not cluster_status(store)["collection"]["held"]
-        check_sftp(store)
-        check_additions(store, expected)
-        check_declarations(store, s3)
-        check_iceberg(store)
-        check_directory(store)
-        check_mfa_delete(s3, expected["mfa_key"])
-        check_audit_trail(store, s3)
-        # Commands work only if `objstore-server.json` still makes them ignore this.
-        store._settings["DATABASE_URL"] = f"postgresql:///app?host={store.home}/absent"
-        kinds = {one["kind"] for one in json.loads(store.manage("events", "list", "--json"))}
-        assert kinds >= {"kafka", "amqp", "nats", "mqtt"}
+        check_features(store)
+
+
+def enable_features(store):
+    store._settings["OBJSTORE_APPLY"] = str(store.home / "first" / "store.yaml")
+    store.enable_swift()
+    store.enable_sftp()
+
+
+def check_features(store):
+    expected = json.loads((store.home / "expected.json").read_text())
+    s3 = patient_client(store)
+    assert not cluster_status(store)["collection"]["held"]
+    check_sftp(store)
+    check_additions(store, expected)
+    check_declarations(store, s3)
+    check_iceberg(store)
+    check_directory(store)
+    check_mfa_delete(s3, expected["mfa_key"])
+    check_audit_trail(store, s3)
+    # Commands work only if `objstore-server.json` still makes them ignore this.
+    store._settings["DATABASE_URL"] = f"postgresql:///app?host={store.home}/absent"
+    kinds = {one["kind"] for one in json.loads(store.manage("events", "list", "--json"))}
+    assert kinds >= {"kafka", "amqp", "nats", "mqtt"}
 
 
 def cluster_status(store):
