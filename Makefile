@@ -22,7 +22,7 @@ SELECT = $(or $(TESTS),--suite $(1) tests)
 PYTEST = $(PYTHON) -m pytest $(PYTEST_FLAGS) --timings build/timings/$@.jsonl $(ARGS)
 COVERAGE := $(PYTHON) -m coverage
 
-.PHONY: help venv venv-dev run run-regions run-cluster venv-test servers test test-system test-quick test-extended coverage lint types docs docs-serve format bench soak dist chaos release-check cluster-test deploy-check image-test compose-test systemd-test helm-test clients conformance swift-conformance fuzz lock clean
+.PHONY: help venv venv-dev run run-regions run-cluster venv-test servers test test-system test-quick test-extended coverage lint types docs docs-serve format bench soak dist chaos release-check cluster-test deploy-check pythons-test image-test compose-test systemd-test helm-test clients conformance swift-conformance fuzz lock clean
 
 help: ## List these commands
 	@awk 'BEGIN {FS = ":.*## "} /^[a-z-]+:.*## / {printf "  make %-14s %s\n", $$1, $$2}' $(MAKEFILE_LIST)
@@ -169,6 +169,9 @@ cluster-test: venv ## As root: three hosts that are killed, cut off and wiped un
 
 deploy-check: venv ## Try the files in deploy/; needs root, and Debian's prometheus, pgbackrest, nginx and gettext-base
 	$(PYTHON) -m pytest --timeout 900 tests/deploy/check_files.py tests/deploy/check_dashboard.py tests/deploy/check_own_servers.py
+
+pythons-test: venv ## As root: install on conda-forge's oldest and newest supported Python, and use each store; needs micromamba
+	$(PYTHON) -m pytest --timeout 1200 $(ARGS) tests/deploy/check_pythons.py
 
 image-test: venv ## As root: build the image with Podman, and test it in containers
 	$(PYTHON) -m tests.image.build full slim

@@ -66,6 +66,7 @@ def pytest_parts() -> list[Part]:
         *_split("system", SYSTEM, "--suite=system"),
         *_split("extended", EXTENDED),
         Part("clients", ["make", "venv-test", "clients"]),
+        Part("pythons", ["make", "pythons-test"]),
         Part("deploy", ["make", "deploy-check"]),
         Part("image", ["make", "image-test"]),
         Part("compose", ["make", "compose-test"]),
