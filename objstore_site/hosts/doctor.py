@@ -31,6 +31,7 @@ from objstore_site.keys import status as key_status
 from objstore_site.processes import safety
 from objstore_site.recovery import findings as backup_findings
 from objstore_site.system.findings import Finding
+from storage_nodes.cluster import replacement
 from storage_nodes.cluster.registration import cluster_key
 from storage_nodes.cluster.retired import current_nodes
 from storage_nodes.models import Drive, Node
@@ -155,7 +156,9 @@ async def _node(node: Node, drives: list[Drive], secret: bytes) -> list[Finding]
         )
     serving = {line["uuid"] for line in answer["drives"] if line["state"] == "serving"}
     return findings + [
-        Finding(
+        Finding(*replacement.advice(drive.pk, drive.path, drive.state, drive.reason))
+        if drive.state == Drive.State.FENCED
+        else Finding(
             f"{node.name} does not serve {drive.path}.",
             "Mount it; `objstore drive list` shows the reason.",
         )

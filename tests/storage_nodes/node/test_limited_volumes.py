@@ -3,9 +3,11 @@
 import errno
 import fcntl
 import os
+import socket
 import stat
 from concurrent.futures import ThreadPoolExecutor
 from contextlib import ExitStack, closing, suppress
+from unittest.mock import Mock
 from uuid import UUID
 
 import pytest
@@ -13,7 +15,7 @@ import pytest
 from objstore_core.base.errors import DriveFenced, ShardExists
 from storage_nodes.formats.shard_name import ShardName
 from storage_nodes.journal.rebuild.directories import Directory
-from storage_nodes.node import identity
+from storage_nodes.node import channel, identity, scrub
 from storage_nodes.node.disk import OwnedFd
 from tests.support import power
 from tests.support.disks import DriveOnDisk, TestDisk
@@ -189,3 +191,28 @@ def test_a_shard_on_mergerfs_survives_a_power_cut(tmp_path, disk, kind, has_link
         branch.restore()
 
         assert (branch.root / NAME.path).read_bytes() == b"bytes"
+
+
+def test_a_shard_is_sent_without_sendfile(on_disk, monkeypatch):
+    on_disk.publish(NAME)
+    file = OwnedFd(on_disk.drive.open(NAME)[0])
+    monkeypatch.setattr(os, "sendfile", Mock(side_effect=OSError(errno.EINVAL, "not supported")))
+    node, client = socket.socketpair()
+
+    with node, client:
+        channel.ChannelServer._send_file(Mock(_socket=node), file.fd, 1, 4)
+
+        assert client.recv(100) == channel.RESPONSE.pack(3) + b"yte"
+
+
+async def test_a_scrub_reads_through_the_cache_if_direct_reads_fail(on_disk, monkeypatch):
+    def preadv(fd, *rest, real=os.preadv):
+        if fcntl.fcntl(fd, fcntl.F_GETFL) & os.O_DIRECT:
+            raise OSError(errno.EINVAL, "not supported")
+        return real(fd, *rest)
+
+    on_disk.publish(NAME)
+    monkeypatch.setattr(os, "preadv", preadv)
+    reader = await scrub._Uncached(on_disk.drive).open(NAME)
+
+    assert await reader.read(0, 5) == b"bytes"
