@@ -14,6 +14,7 @@ from objstore_site.failover.site import Site
 from objstore_site.home.membership import POSTGRES_PORT, REDIS_PORT
 from objstore_site.processes import ports
 from objstore_site.system.network import bracketed, listening_ip
+from storage_nodes.volumes import volume
 
 ETCD_CLIENT_PORT, ETCD_PEER_PORT, PATRONI_PORT = 2379, 2380, 8008
 HA_PORTS = (ETCD_CLIENT_PORT, ETCD_PEER_PORT, PATRONI_PORT)
@@ -48,6 +49,8 @@ def obstacle(site: Site, roster: Roster) -> str:
 
     Fetches their programs, which may take a minute.
     """
+    if unfit := unfit_volume(site.config.home):
+        return unfit
     runs_redis = not site.has_own_redis
     needed = list(HA_PORTS)
     try:
@@ -61,6 +64,13 @@ def obstacle(site: Site, roster: Roster) -> str:
     if not site.own_entry(roster).is_member:
         needed += [POSTGRES_PORT, REDIS_PORT] if runs_redis else [POSTGRES_PORT]
     return taken_port(address, needed)
+
+
+def unfit_volume(home: Path) -> str:
+    """Why etcd cannot keep its data in this home; empty if it can."""
+    if volume.capabilities(home).shared_mmap is False:
+        return f"The file system of {home} lacks the shared memory maps that etcd needs."
+    return ""
 
 
 def taken_port(address: str, needed: Iterable[int]) -> str:

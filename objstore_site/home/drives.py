@@ -19,7 +19,7 @@ from objstore_core.base.io.files import replace_durably
 from objstore_site.home import location
 from storage_nodes.node import added_drives, one_drive
 from storage_nodes.node.identity import IDENTITY
-from storage_nodes.volumes import probe
+from storage_nodes.volumes import probe, volume
 
 _FILE = "drives.json"
 _VERSION = 1
@@ -113,7 +113,7 @@ def validate_drives(home: Path, arguments: Sequence[str]) -> list[Path]:
 
 def _require_empty_or_formatted(path: Path) -> None:
     try:
-        names = set(os.listdir(path)) - {"lost+found"}
+        names = volume.entries(path)
     except FileNotFoundError:
         return
     except OSError as error:

@@ -78,7 +78,8 @@ def ha_obstacle(config: Config, address: str) -> str:
     """Why a new cluster's first host could not run etcd and Patroni; empty if it could."""
     if membership.read(config.home) or "DATABASE_URL" in config.explicit:
         return ""
-    return members.taken_port(network.own_address(address), members.HA_PORTS)
+    taken = members.taken_port(network.own_address(address), members.HA_PORTS)
+    return taken or members.unfit_volume(config.home)
 
 
 def issue_token(config: Config, node_address: str | None) -> str:

@@ -24,7 +24,7 @@ from storage_nodes.node import added_drives
 from storage_nodes.node.disk import OwnedFd
 from storage_nodes.node.identity import IDENTITY, DriveRefused, read_identity
 from storage_nodes.node.keyfile import load_or_create
-from storage_nodes.volumes import probe
+from storage_nodes.volumes import probe, volume
 
 
 def register_nodes(config: Config, address: str, paths: Sequence[Path], *, actor: str) -> list[int]:
@@ -136,9 +136,7 @@ def _is_left_over(path: Path) -> bool:
     if os.path.exists(path / IDENTITY):
         return False
     states = Drive.objects.filter(path=str(path.absolute())).values_list("state", flat=True)
-    return set(states) == {Drive.State.REMOVED} and any(
-        one.name != "lost+found" for one in path.glob("*")
-    )
+    return set(states) == {Drive.State.REMOVED} and path.is_dir() and bool(volume.entries(path))
 
 
 def _paths_in_use(config: Config, but: str = Drive.State.REMOVED) -> set[Path]:

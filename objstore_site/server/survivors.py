@@ -25,13 +25,19 @@ _MAX_DEPTH, _MAX_SEARCHED = 3, 200
 def drives_in(directory: Path, homes: Sequence[Path]) -> list[Path]:
     """The drives that a responsive directory is or holds, apart from those inside a home.
 
-    One further down is left out if it has a home other than `homes`: that store is a neighbour.
+    One further down is left out if it is a backup, or a neighbour's with a home other than `homes`.
     """
     if usual := location.formatted([directory / contents.DRIVE, directory]):
         return usual[:1]
     if contents.is_home(directory):
         return []
-    return [path for path in _search(directory) if not _has_other_home(path, homes)]
+    return [
+        path
+        for path in _search(directory)
+        if (recorded := location.read(path))
+        and _is_original(path, directory, recorded)
+        and not _has_other_home(path, recorded, homes)
+    ]
 
 
 def former_drive(directory: Path, recorded: Location | None) -> Path:
@@ -96,9 +102,17 @@ def _search(directory: Path) -> list[Path]:
     return found
 
 
-def _has_other_home(drive: Path, homes: Sequence[Path]) -> bool:
-    if (recorded := location.read(drive)) is None:
+def _is_original(drive: Path, directory: Path, recorded: Location) -> bool:
+    """Whether it is where it was on its disk, and no recorded path has the same drive."""
+    if any(one.path == os.path.realpath(drive) for one in recorded.drives.values()):
         return True
+    twins = map(location.drive_of, probe.responsive(map(Path, recorded.drives)))
+    ending = f"/{drive.relative_to(directory)}"
+    is_in_place = any(one.inner.endswith(ending) for one in recorded.drives.values())
+    return is_in_place and location.drive_of(drive) not in twins
+
+
+def _has_other_home(drive: Path, recorded: Location, homes: Sequence[Path]) -> bool:
     home = Path(recorded.home.path)
     if any(home in (real, real / contents.HOME) for real in map(Path.resolve, homes)):
         return False

@@ -13,6 +13,7 @@ from objstore_core.base.io.files import replace_durably
 from objstore_site.home import database_path
 from objstore_site.home.directory import Home
 from objstore_site.startup.facts import LiveCopy
+from objstore_site.system import privileges
 
 # In the home, until a recovery has dealt with the copy.
 COPIED_FILE = "postgresql.copied"
@@ -33,7 +34,8 @@ def is_private(data: Path) -> bool:
         found = data.stat()
     except OSError:
         return False
-    is_owned = found.st_uid == os.geteuid() if os.geteuid() else found.st_uid != 0
+    owner = privileges.expected_owner()
+    is_owned = found.st_uid == owner[0] if owner else found.st_uid != 0
     return is_owned and not found.st_mode & 0o027
 
 

@@ -24,6 +24,7 @@ from objstore_site.startup.facts import (
     KeyFacts,
     Server,
 )
+from objstore_site.system import privileges
 from storage_nodes.volumes import mounts, volume
 
 
@@ -81,7 +82,7 @@ def _database(config: Config, recorded: Location | None) -> DatabaseFacts:
         exists=os.path.exists(data / "PG_VERSION") or database_files.is_incomplete(data),
         has_predecessor=any(home.path.glob("postgresql.*")),
         is_private=database_files.is_private(data),
-        capabilities=volume.capabilities(data.parent),
+        capabilities=volume.capabilities(data.parent, privileges.expected_owner()),
         live_copy=database_files.live_copy(home),
         damage="Its file PG_VERSION is missing." if database_files.is_incomplete(data) else "",
     )

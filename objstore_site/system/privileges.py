@@ -49,6 +49,14 @@ def server_account() -> Account | None:
     raise RuntimeError("there is no account PostgreSQL could run under; start as an ordinary user")
 
 
+def expected_owner() -> tuple[int, int] | None:
+    """The uid and gid under which PostgreSQL will run, if root need not create an account first."""
+    if os.geteuid() != 0:
+        return os.geteuid(), -1
+    entry = _entry(ACCOUNT)
+    return (entry.pw_uid, entry.pw_gid) if entry else None
+
+
 def own(path: Path, account: Account | None) -> None:
     """Give one directory to the account, and to nobody else."""
     path.chmod(0o700)

@@ -234,7 +234,7 @@ class Command(NounCommand):
         )
         if obstacle:
             self.stderr.write(
-                f"The cluster will not be highly available. {obstacle} Once it is free, run"
+                f"The cluster will not be highly available. {obstacle} Once that is fixed, run"
                 " `objstore cluster enable-ha`."
             )
         return "Now start or restart `objstore run`, then get an `objstore cluster token` per host."

@@ -139,6 +139,15 @@ def test_a_neighbours_drive_does_not_prevent_a_new_store(tmp_path):
     assert directories.layout([tmp_path / "shared"], None) == (tmp_path / "shared", [])
 
 
+@pytest.mark.parametrize("place", ["disk1", "backup/disk1"])
+def test_a_backup_on_a_new_disk_does_not_become_a_drive(tmp_path, place):
+    _, drives = stopped_store(tmp_path)
+    shutil.copytree(tmp_path / "disk1", tmp_path / "new" / place)
+    drives.append(tmp_path / "new" / contents.DRIVE)
+
+    assert directories.layout([one.parent for one in drives], None)[1] == drives
+
+
 def test_the_remains_of_a_home_do_not_hide_the_real_one(tmp_path):
     home, drives = stopped_store(tmp_path)
     (tmp_path / "disk2" / contents.HOME / "logs").mkdir(parents=True)
