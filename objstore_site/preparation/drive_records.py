@@ -57,7 +57,12 @@ def match(config: Config, facts: Facts) -> Facts:
 def report_missing(drives: Sequence[DriveFacts], say: Callable[[str], None]) -> None:
     """Name each with its cause and remedy."""
     for drive in drives:
-        if not drive.is_removed:
+        if drive.state is DriveState.NOT_NAMED:
+            say(
+                f"Drive {drive.number} at {drive.path} is missing. {report.describe_drive(drive)}"
+                f" If the drive is lost, run `objstore drive remove {drive.number}`."
+            )
+        elif not drive.is_removed:
             is_empty = drive.state in (DriveState.ABSENT, DriveState.EMPTY_DISK)
             say(_advice(drive, "" if is_empty else report.describe_drive(drive)))
 

@@ -70,15 +70,28 @@ def register_nodes(config: Config, address: str, paths: Sequence[Path], *, actor
         if paths:
             remember_drives(config.home, paths)
     own_paths = [path for drives in layout.values() for path in drives]
-    added_paths = dict(identities(added_drives.of_home(config.home), config))
-    for row in Drive.objects.filter(uuid__in=added_paths).exclude(pk__in=present):
-        registration.drive_row(row.node, added_paths[row.uuid], row.uuid, row.group)
-        present.append(row.pk)
-        own_paths.append(added_paths[row.uuid])
+    for number, path in _register_added(config, present).items():
+        present.append(number)
+        own_paths.append(path)
     drive_marks.compare(own_paths, load_or_create(config.nodes.key_file).cluster)
     unusable = [Drive.State.REMOVED, Drive.State.FENCED]
     usable = Drive.objects.filter(pk__in=present).exclude(state__in=unusable)
     return [drive.device or 0 for drive in usable]
+
+
+def _register_added(config: Config, registered: Sequence[int]) -> dict[int, Path]:
+    """Update the added drives that are present, and forget the paths from which they have moved."""
+    paths = dict(identities(added_drives.of_home(config.home), config))
+    rows = list(Drive.objects.filter(uuid__in=paths).exclude(pk__in=registered))
+    for row in rows:
+        registration.drive_row(row.node, paths[row.uuid], row.uuid, row.group)
+    in_use = Drive.objects.exclude(state=Drive.State.REMOVED)
+    for row in rows:
+        former, state = Path(row.path), config.home / "nodes" / row.node.name
+        is_vacant = former not in paths.values() and not in_use.filter(node=row.node, path=row.path)
+        if is_vacant and former in (listed := added_drives.read(state)):
+            added_drives.replace(state, [path for path in listed if path != former])
+    return {row.pk: paths[row.uuid] for row in rows}
 
 
 def _usable(paths: Sequence[Path], config: Config) -> list[Path]:

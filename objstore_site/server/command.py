@@ -29,7 +29,16 @@ from objstore_site.home import contents, location, membership, record
 from objstore_site.home.directory import Home
 from objstore_site.local import __main__ as local
 from objstore_site.processes import listeners
-from objstore_site.server import config_file, directories, flags, free_ports, layout, sftp, volume
+from objstore_site.server import (
+    config_file,
+    directories,
+    flags,
+    free_ports,
+    layout,
+    sftp,
+    survivors,
+    volume,
+)
 from objstore_site.server.flags import build_parser
 from objstore_site.startup.execution import require_plan
 from objstore_site.startup.facts import Invocation
@@ -117,6 +126,8 @@ def _configure(
     if membership.read(home) is None:  # other hosts know the ports of a cluster's host
         apply_flags(free_ports.choose(config()))
     _report_ignored(terminal, arguments, minio, skipped)
+    if skipped and not (facts.present or facts.keys.are_in_home):
+        _report_other_drives(terminal, probe.responsive(named))
     _report_defaults(terminal, arguments, drives)
     if enter_volume is not None:
         enter_volume(home, responsive)
@@ -203,6 +214,14 @@ def _report_ignored(
         terminal.complain(
             "These directories are ignored, because they hold files or have no valid bucket name:"
             f" {', '.join(map(str, skipped[:_MAX_NAMED]))}{more}"
+        )
+
+
+def _report_other_drives(terminal: Terminal, named: Sequence[Path]) -> None:
+    if found := [str(drive) for directory in named for drive in survivors.search(directory)]:
+        terminal.complain(
+            "This is a new store. It leaves alone the drives or backups of another store in"
+            f" {', '.join(found[:_MAX_NAMED])}. To open that one, name those directories instead."
         )
 
 

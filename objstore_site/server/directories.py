@@ -61,7 +61,9 @@ def layout(directories: Sequence[Path], home: Path | None) -> tuple[Path, list[P
     homes = [*usable, *([home] if home else ())]
     found = {one: survivors.drives_in(one, homes) for one in usable if one / _DRIVE not in failures}
     formatted = [drive for drives in found.values() for drive in drives]
-    if (failed := [one for one in directories if one in failures]) and not (formatted or home):
+    recorded = location.newest(formatted) or survivors.record_of_grown_home(directories, usable)
+    is_store = bool(formatted or recorded)
+    if (failed := [one for one in directories if one in failures]) and not (is_store or home):
         raise Complaint(f"{failed[0]} cannot be used: {probe.describe(failures[failed[0]])}.")
     for directory in homes:
         for place in (directory, *directory.parents):
@@ -77,13 +79,14 @@ def layout(directories: Sequence[Path], home: Path | None) -> tuple[Path, list[P
         _require_unused(first)
         contents.refuse_name_clashes(first)
         return first, []
-    recorded = location.newest(formatted)
     others = [one for one in found if not (found[one] or os.path.exists(one / _DRIVE))]
-    if formatted and (own := survivors.home_among(others, recorded)) and home in (None, own):
+    if is_store and (own := survivors.home_among(others, recorded)) and home in (None, own):
+        if home is None and recorded:
+            survivors.refuse_system_disk(own, directories, recorded)
         home, directories = own, [one for one in directories if one != own]
     for directory in others:
         if directory in directories:
-            _require_unused(directory, allows_remains=bool(home or formatted))
+            _require_unused(directory, allows_remains=bool(home or is_store))
     home = home or _find_home(directories, failures, formatted)
     drives = (found.get(one) or [survivors.former_drive(one, recorded)] for one in directories)
     return home, list(chain.from_iterable(drives))

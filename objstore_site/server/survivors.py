@@ -33,11 +33,35 @@ def drives_in(directory: Path, homes: Sequence[Path]) -> list[Path]:
         return []
     return [
         path
-        for path in _search(directory)
+        for path in search(directory)
         if (recorded := location.read(path))
-        and _is_original(path, directory, recorded)
+        and _is_original(path, recorded)
         and not _has_other_home(path, recorded, homes)
     ]
+
+
+def record_of_grown_home(directories: Sequence[Path], usable: Sequence[Path]) -> Location | None:
+    """The record of a home among the directories, if it has had a drive in each of the others."""
+    for home in filter(contents.holds_store, usable if len(directories) > 1 else ()):
+        inner = probe.responsive(home.glob(location.INNER_DRIVE))
+        if recorded := location.newest([home, *inner]):
+            expected = {former_drive(one, recorded) for one in directories if one != home}
+            if expected <= set(recorded.outer_drives()):
+                return recorded
+    return None
+
+
+def refuse_system_disk(home: Path, directories: Sequence[Path], recorded: Location) -> None:
+    """Under a new path, only this shows that the home's disk is not mounted."""
+    before, now = recorded.home, mounts.Position.of(home)
+    had_own_disk = before.mount != "/" and not before.is_on_system_disk
+    is_new = now.path != before.path and not contents.holds_store(home)
+    if is_new and had_own_disk and now.is_on_system_disk:
+        raise Complaint(
+            f"The store's home had a disk of its own, but {home} is on the system disk, so nothing"
+            " was changed. Mount that disk or an empty one there. To rebuild the home on the system"
+            f" disk, run {_command(home, [one for one in directories if one != home])}."
+        )
 
 
 def former_drive(directory: Path, recorded: Location | None) -> Path:
@@ -76,15 +100,17 @@ def without_home(
             path.parent if path.name == contents.DRIVE else path for path in recorded.outer_drives()
         ]
         command = _command(Path(recorded.home.path), every)
-        usual = f"Mount the missing disk or an empty one in its place, and run {command}."
+        usual = f"Run {command}. If the home's disk is missing, first mount it or an empty one."
+    has_keys = any(os.path.exists(drive / contents.KEYS_FILE) for drive in drives)
+    rebuilt = f" A lost home can also be rebuilt on any local disk, as in {anew}."
     return Complaint(
-        f"The drive {beside} belongs to a store whose home is not here. {usual} If the home is"
-        f" lost, it can also be rebuilt in any other persistent directory, as in {anew}."
+        f"The drive {beside} belongs to a store whose home is not here."
+        f" {usual}{rebuilt if has_keys else ''}"
     )
 
 
-def _search(directory: Path) -> list[Path]:
-    """Breadth first. Other mounts are skipped, because they have not been probed and may hang."""
+def search(directory: Path) -> list[Path]:
+    """Any drives near the top of a directory. Other mounts are skipped, because they may hang."""
     points = {mount.point for mount in mounts.table()}
     real, waiting, found = Path(os.path.realpath(directory)), [Path()], []
     for place in islice(waiting, _MAX_SEARCHED):
@@ -102,14 +128,14 @@ def _search(directory: Path) -> list[Path]:
     return found
 
 
-def _is_original(drive: Path, directory: Path, recorded: Location) -> bool:
-    """Whether it is where it was on its disk, and no recorded path has the same drive."""
-    if any(one.path == os.path.realpath(drive) for one in recorded.drives.values()):
-        return True
-    twins = map(location.drive_of, probe.responsive(map(Path, recorded.drives)))
-    ending = f"/{drive.relative_to(directory)}"
-    is_in_place = any(one.inner.endswith(ending) for one in recorded.drives.values())
-    return is_in_place and location.drive_of(drive) not in twins
+def _is_original(drive: Path, recorded: Location) -> bool:
+    """Whether it is at its recorded path, or at its recorded place on its own file system."""
+    now = mounts.Position.of(drive)
+    return any(
+        one.path == now.path
+        or (now.file_system and (one.file_system, one.inner) == (now.file_system, now.inner))
+        for one in recorded.drives.values()
+    )
 
 
 def _has_other_home(drive: Path, recorded: Location, homes: Sequence[Path]) -> bool:

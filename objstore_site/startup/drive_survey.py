@@ -78,9 +78,11 @@ def _inspect(
 
 
 def unlisted(home: Path, path: Path) -> DriveFacts:
-    """A drive that only the database knows. No node serves such a path outside the home."""
-    if not path.is_relative_to(home) or probe.errors([path]):
-        return DriveFacts(path=path, state=DriveState.ABSENT)
+    """A drive that only the database knows. No node serves it, unless it belongs in the home."""
+    if not path.is_relative_to(home) or layouts.read(home).named:
+        return DriveFacts(path=path, state=DriveState.NOT_NAMED)
+    if error_number := probe.errors([path]).get(path):
+        return DriveFacts(path=path, state=DriveState.FAILING, error_number=error_number)
     recorded = location.read(home)
     return _missing(home, path, recorded.drives.get(str(path)) if recorded else None)
 

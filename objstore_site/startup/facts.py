@@ -64,6 +64,8 @@ class DriveState(Enum):
     EMPTY_DISK = auto()
     # No drive, and no evidence that the directory is on a new disk.
     ABSENT = auto()
+    # Only the database knows the path, which may even be that of a copy's original.
+    NOT_NAMED = auto()
 
 
 @dataclass(frozen=True, kw_only=True)

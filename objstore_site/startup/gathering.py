@@ -77,12 +77,13 @@ def _database(config: Config, recorded: Location | None) -> DatabaseFacts:
     has_own_disk = recorded is not None and recorded.database.mount != recorded.home.mount
     if recorded and has_own_disk and recorded.database.is_unmounted():
         found = replace(found, unmounted_at=recorded.database.mount)
+    if not database_files.is_private(data):  # trying writes, so it would hang on a frozen disk
+        tried = volume.capabilities(data.parent, privileges.expected_owner())
+        found = replace(found, is_private=False, capabilities=tried)
     return replace(
         found,
         exists=os.path.exists(data / "PG_VERSION") or database_files.is_incomplete(data),
         has_predecessor=any(home.path.glob("postgresql.*")),
-        is_private=database_files.is_private(data),
-        capabilities=volume.capabilities(data.parent, privileges.expected_owner()),
         live_copy=database_files.live_copy(home),
         damage="Its file PG_VERSION is missing." if database_files.is_incomplete(data) else "",
     )

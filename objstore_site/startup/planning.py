@@ -24,7 +24,7 @@ class Step(Enum):
     START_SERVERS = "Start the embedded servers, if any."
     FETCH_KEYS = "Take any keys that the home lacks from the drives, with the store's secret."
     MIGRATE = "Create or migrate the schema."
-    COMPARE = "Compare the database with the drives, and plan a merge if they differ."
+    COMPARE = "Compare the database with the drives, and plan a rebuild or a merge if needed."
     REBUILD = "Rebuild the missing database from the drives."
     REPLACE_DAMAGED = "Set the damaged database aside, and rebuild it from the drives."
     REPLACE_LIVE_COPY = "Journal the copied database's last changes, and rebuild it."

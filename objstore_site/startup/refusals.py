@@ -21,6 +21,7 @@ class Reason(StrEnum):
     COPY_SHARES_SERVERS = auto()
     DRIVE_OF_OTHER_HOME = auto()
     DRIVE_OF_OTHER_STORE = auto()
+    DRIVE_MUST_BE_ADDED = auto()
     HOME_UNMOUNTED = auto()
     MEMBER_WITHOUT_KEYS = auto()
     KEYS_LOST = auto()
@@ -94,8 +95,19 @@ def _drives(facts: Facts) -> Iterator[Refusal]:
         yield Refusal(
             Reason.DRIVE_OF_OTHER_STORE,
             f"{paths[0]} is a drive of another store than the one in {home}, so nothing was"
-            f" changed. If that store has lost its home, give it a new one with {command}.",
+            f" changed. If that store has lost its home, start it with {command} from now on, and"
+            f" keep {home}, which then holds both stores.",
         )
+    if facts.recorded and facts.recorded.inner_drives() and facts.home.is_new and facts.present:
+        unknown = [one.path for one in facts.drives if one.path in given and not one.was_used]
+        if new := [path for path in unknown if path not in facts.present]:
+            named = [path for path in given if path in facts.present]
+            yield Refusal(
+                Reason.DRIVE_MUST_BE_ADDED,
+                f"This store keeps drives in its home, so {new[0]} cannot be named as a new one."
+                f" Start it with {_command(facts.invocation.command, '--home', home, *named)},"
+                " and then use `objstore drive add`.",
+            )
 
 
 def _keys(facts: Facts) -> Iterator[Refusal]:
@@ -104,10 +116,12 @@ def _keys(facts: Facts) -> Iterator[Refusal]:
         return
     if home.unmounted_at:
         elsewhere = ", or name a new home with `--home DIRECTORY`" if facts.present else ""
+        inner = "/".join(facts.recorded.home.root()) if facts.recorded else ""
+        new = f"an empty disk or its directory /{inner}" if inner else "a whole empty disk"
         yield Refusal(
             Reason.HOME_UNMOUNTED,
             f"The disk of the home {home.path} is not mounted at {home.unmounted_at}, so nothing"
-            f" was changed. Mount it. If it is lost, mount an empty one there{elsewhere}.",
+            f" was changed. Mount it. If it is lost, mount {new} there{elsewhere}.",
         )
     if not facts.has_journal:
         return

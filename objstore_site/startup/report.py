@@ -14,6 +14,7 @@ _STATES = {
     DriveState.OTHER_STORE: "It holds a drive of another store.",
     DriveState.EMPTY_DISK: "It is on an empty disk.",
     DriveState.ABSENT: "It holds no drive.",
+    DriveState.NOT_NAMED: "This start does not use that path.",
 }
 
 

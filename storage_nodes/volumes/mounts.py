@@ -64,7 +64,7 @@ class Position:
             return False
         if len(now.mount) != len(self.mount):
             return len(now.mount) < len(self.mount)
-        if not now._root():
+        if not now.root():
             return False  # a whole file system is mounted there
         # In a container, the path is a bind mount whether or not the host has mounted the disk.
         if now.is_on_system_disk and self.is_on_system_disk is False:
@@ -72,9 +72,11 @@ class Position:
         if now.inner == self.inner:
             return False
         is_other_file_system = self.file_system not in ("", now.file_system)
-        return is_other_file_system or not _are_siblings(self._root(), now._root())
+        if is_other_file_system and now.is_on_system_disk:
+            return True
+        return not _are_siblings(self.root(), now.root())
 
-    def _root(self) -> tuple[str, ...]:
+    def root(self) -> tuple[str, ...]:
         """The names of the directory that is mounted, within its file system."""
         names = Path(self.inner).parts[1:]
         return names[: len(names) - len(Path(self.path).relative_to(self.mount).parts)]

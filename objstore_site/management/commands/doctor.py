@@ -10,6 +10,9 @@ from objstore_site.hosts import start_preview
 from objstore_site.hosts.doctor import NEEDS_DATABASE, examine
 from objstore_site.startup import copies
 
+# Without a database, these checks only repeat or contradict the preview of the start.
+_NEED_A_START = ("database", "redis", "keys", "nodes")
+
 
 class Command(StoreCommand):
     help = (
@@ -34,11 +37,13 @@ class Command(StoreCommand):
             copies.refuse_shared_servers(config())
         results = examine(config()) if preview is None or preview.may_use_servers else {}
         lines = [*preview.lines(), ""] if preview else []
+        is_offline = preview is not None and not config().database.url
         for name, findings in results.items():
             shown = [f"{one.level:8} {name}: {one.problem}\n{'':8} {one.fix}" for one in findings]
-            if not (preview and findings == [NEEDS_DATABASE]):
+            if not (is_offline and (name in _NEED_A_START or findings == [NEEDS_DATABASE])):
                 lines += shown or [f"{'ok':8} {name}"]
         results |= preview.findings() if preview else {}
         self.stdout.write(to_json(results) if options["json"] else "\n".join(lines))
         if any(one.level == "error" for findings in results.values() for one in findings):
-            raise CommandError("Some checks failed.", returncode=3)
+            stopped = "The other checks need a running store."
+            raise CommandError(stopped if is_offline else "Some checks failed.", returncode=3)

@@ -79,6 +79,10 @@ def test_a_directory_somebody_broke_is_one_error_not_a_wait(place: Path) -> None
             file.unlink()
         with pytest.raises(DatabaseDamaged, match="ended with exit code"):
             _postgres(place).start()
+    (control := place / "data" / "global" / "pg_control").write_bytes(b"noise!!!" * 1024)
+    control.chmod(0o666)
+    with pytest.raises(DatabaseDamaged, match="PG_CONTROL_VERSION"):
+        _postgres(place).start()
 
 
 def test_a_surviving_redis_is_adopted(place: Path) -> None:

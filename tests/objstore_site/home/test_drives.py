@@ -24,7 +24,7 @@ from objstore_site.startup.gathering import gather
 from objstore_site.startup.planning import Step
 from storage_nodes.cluster import default_policy, expansion, replacement
 from storage_nodes.models import DefaultPolicy, Drive, Node
-from storage_nodes.node import one_drive
+from storage_nodes.node import added_drives, one_drive
 from storage_nodes.policy import policy
 from tests.support.commands import run
 
@@ -280,6 +280,16 @@ def test_the_banner_counts_added_drives(single, home, tmp_path):
     prepare()
 
     assert "rep-2 on 2 drives" in Home(home).durability.read_text()
+
+
+def test_the_former_path_of_an_added_drive_is_forgotten(single, home, tmp_path):
+    expansion.add_directory(Node.objects.get(), tmp_path / "added", 1)
+    added_drives.record(home / "nodes" / "node-1", (tmp_path / "added").rename(tmp_path / "moved"))
+
+    prepare()
+
+    assert added_drives.of_home(home) == [tmp_path / "moved"]
+    assert registered() == ["drive-1", "moved"]
 
 
 def test_a_drive_that_an_operator_removed_stays_removed():

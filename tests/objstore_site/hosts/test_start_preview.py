@@ -28,6 +28,7 @@ def test_it_shows_how_a_lost_home_would_be_recovered(tmp_path):
 
     assert f"{drives[2]}: It is present." in output
     assert output.index(Step.FETCH_KEYS.value) < output.index(Step.REBUILD.value)
+    assert "from a backup" not in output
     assert set(tmp_path.rglob("*")) == before
 
 

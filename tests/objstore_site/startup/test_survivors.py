@@ -14,6 +14,8 @@ from objstore_site.startup.execution import require_plan
 from objstore_site.startup.planning import Step
 from objstore_site.system.complaint import Complaint
 from storage_nodes.node import history_mark, one_drive
+from storage_nodes.volumes import mounts
+from storage_nodes.volumes.mounts import Mount
 from tests.support.stopped_store import facts_of, stopped_store, with_keys
 
 
@@ -66,10 +68,51 @@ def test_naming_an_added_drive_changes_nothing_in_a_whole_store(grown):
 def test_it_is_found_under_other_paths(grown, tmp_path):
     shutil.rmtree(grown[0])
 
-    facts, plan = server(tmp_path / "new", grown[1].rename(tmp_path / "moved"))
+    facts, plan = server(tmp_path / "new", grown[2].rename(tmp_path / "moved"))
 
     assert (facts.home.path, len(facts.present)) == (tmp_path / "new", 1)
     assert (Step.REBUILD in plan.steps, Step.MARK_COPY in plan.steps) == (True, False)
+
+
+def test_a_further_empty_directory_is_left_for_drive_add(grown, tmp_path):
+    first, second, drive = grown
+    shutil.rmtree(first)
+
+    [(facts, plan)] = advised(first, second, tmp_path / "third")
+
+    assert (facts.home.path, facts.present, len(plan.replaced)) == (first, [drive], 1)
+
+
+def test_a_new_store_leaves_the_backup_of_a_lost_one_alone(tmp_path):
+    stopped_store(tmp_path / "lost")
+    shutil.copytree(tmp_path / "lost" / "disk1", tmp_path / "new" / "disk1")
+    shutil.rmtree(tmp_path / "lost")
+
+    assert server(tmp_path / "new", home=tmp_path / "home")[0].present == []
+
+
+@pytest.mark.parametrize("is_failing", [False, True])
+def test_the_same_command_works_when_the_added_disk_is_lost(grown, is_failing):
+    first, second, drive = grown
+    shutil.rmtree(second)
+    second.touch() if is_failing else second.mkdir()
+
+    facts, plan = server(first, second)
+
+    assert (facts.home.path, facts.invocation.drives) == (first, ())
+    assert [one.path for one in plan.missing] == [drive]
+
+
+def test_the_system_disk_takes_a_moved_homes_place_only_on_request(tmp_path, monkeypatch):
+    table = [Mount(Path("/"), Path("/"), "8:1"), Mount(tmp_path / "disk0", Path("/"), "8:17")]
+    monkeypatch.setattr(mounts, "table", lambda: table)
+    first, drives = stopped_store(tmp_path, disks=1, added=[tmp_path / "second"])
+    with_keys(drives)
+    shutil.rmtree(first)
+
+    [(facts, plan)] = advised(tmp_path / "unmounted", tmp_path / "second")
+
+    assert (facts.home.path.name, Step.REBUILD in plan.steps) == ("unmounted", True)
 
 
 def test_alone_it_names_commands_that_rebuild_the_store(grown):

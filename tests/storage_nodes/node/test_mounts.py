@@ -48,7 +48,8 @@ def test_an_empty_path_is_judged_by_its_mount(
         (("/@data", "disk", False), ("/mnt/data", "system", False), True),
         (("/data", "disk", False), ("/data", "system", True), True),
         (("/@data", "subvolume", True), ("/@/data", "root subvolume", True), True),
-        (("/srv/a/data", "disk", False), ("/srv/b/data", "other", False), True),
+        (("/srv/a/data", "subvolume", True), ("/srv/b/data", "system", True), True),
+        (("/volumes/a/data", "disk", False), ("/volumes/b/data", "new disk", False), False),
         (("/@data", "", None), ("/mnt", "system", True), True),  # a record of version 1
         (("/@data", "disk", False), ("/@data", "disk", False), False),
         (("/@data", "disk", False), ("/@data", "new disk", False), False),
