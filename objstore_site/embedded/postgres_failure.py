@@ -25,6 +25,7 @@ _UNCODED_DAMAGE = re.compile(
     "|is not a valid data directory|WAL contains references to invalid pages"
     "|could not access status of transaction|xlog flush request|contains invalid data"
     "|contains incorrect checksum|has wrong magic|could not find redo location"
+    "|contains (unexpected zero|corrupted) page"
     "|initialized with PG_CONTROL_VERSION"  # checked before the control file's checksum
     r"|could not read (file|block) .*: read (only )?\d+ of"
     r'|could not open file "(base|global)/[^"]*": No such file|subdirectory "base/\d+" is missing'

@@ -15,10 +15,10 @@ from dataclasses import asdict, dataclass, field, replace
 from pathlib import Path
 
 from objstore_core.base.io.files import replace_durably
-from storage_nodes.node.identity import IDENTITY
+from storage_nodes.node.identity import IDENTITY, LOCATION
 from storage_nodes.volumes.mounts import Position
 
-FILE = "location.json"
+FILE = LOCATION
 # The drives that a home keeps inside itself.
 INNER_DRIVE = "drives/node-*/*-[0-9]*"
 _VERSION = 2

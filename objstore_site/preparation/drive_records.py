@@ -14,7 +14,7 @@ from objstore_site.preparation import host, nodes
 from objstore_site.preparation.first_credentials import ACTOR
 from objstore_site.startup import drive_survey, report
 from objstore_site.startup.facts import DriveFacts, DriveState, Facts
-from storage_nodes.cluster import holds, replacement
+from storage_nodes.cluster import holds, redundancy, replacement
 from storage_nodes.models import Drive
 
 
@@ -80,8 +80,13 @@ def replace_lost(drives: Sequence[DriveFacts], say: Callable[[str], None]) -> No
 def take_back(drives: Sequence[DriveFacts], say: Callable[[str], None]) -> None:
     """Put them into service again."""
     for drive in drives:
-        replacement.take_back(_row(drive), drive.path, actor=ACTOR)
+        stand_ins = replacement.take_back(_row(drive), drive.path, actor=ACTOR)
         say(f"Drive {drive.number} is back at {drive.path}, and is used again.")
+        for number in filter(redundancy.needing, stand_ins):
+            say(
+                f"Some objects cannot be read without drive {number}, which stood in for it. Keep"
+                " that drive, mount it at another path, and run `objstore drive add PATH`."
+            )
 
 
 def _own_rows(config: Config) -> QuerySet[Drive]:

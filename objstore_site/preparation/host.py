@@ -101,10 +101,10 @@ def save(config: Config, certificates: str) -> None:
         ignores_variables=(home.path / record.FILE).exists(),
         has_other_hosts=not is_alone(config),
     )
-    location.write(home.path, drives, current)
     are_newer = on_drives.has_unknown_copy(config, drives) and resealing.count()["unreadable"]
     notice = _NEWER_KEYS if are_newer else on_drives.maintain(config, drives)
     notices.post(home.path, notices.KEYS, notice)
+    location.write(home.path, drives, current)  # last, because `drive add` waits for it
 
 
 def node_names(config: Config) -> list[str]:

@@ -34,8 +34,8 @@ class Relocation:
     drives: dict[Path, Path]
 
 
-def find(home: Path) -> Relocation | None:
-    """None if the home is where it last ran. Changes nothing."""
+def find(home: Path, given: Sequence[Path] = ()) -> Relocation | None:
+    """None if the home is where it last ran. `given` may name copies of its drives."""
     former, real = _former_home(home), Path(os.path.realpath(home))
     if former is None or former == real:
         return None
@@ -51,6 +51,10 @@ def find(home: Path) -> Relocation | None:
         moved = Path(os.path.normpath(real / os.path.relpath(was, former)))
         # A start that failed midway has left paths that are already the new ones.
         beside[path] = path if recorded and str(path) not in positions else moved
+    named = {location.drive_of(path): path for path in probe.responsive(given)}
+    for path in probe.responsive(beside if named else ()):
+        if (identity := location.drive_of(path)) and identity in named:
+            beside[path] = named[identity]
     candidates = probe.responsive([*beside, *beside.values()])
     present = location.formatted(candidates, home / "keys" / "node.key")
     came_along = [

@@ -102,11 +102,13 @@ def _recall(
         return layout
     if not given:
         return replace(layout, named=recorded.named_drives())
-    # A rebuild from only some of the surviving drives could miss the journal's end.
-    omitted = [path for path in map(Path, recorded.drives) if path not in given]
-    omitted = probe.responsive(path for path in omitted if not path.is_relative_to(home))
-    store = location.cluster_of(found[0] / IDENTITY) if found and own is None else None
-    return layouts.with_added(layout, _drives_of(store, omitted), membership.node_name(home))
+    if own is not None:
+        return layout
+    # A rebuild needs every surviving drive, and a lost one's disk may return or be replaced.
+    inner = [path for path in recorded.inner_drives() if not path.is_relative_to(home)]
+    surviving = _drives_of(location.cluster_of(found[0] / IDENTITY), probe.responsive(inner))
+    omitted = [path for path in (*recorded.outer_drives(), *surviving) if path not in given]
+    return layouts.with_added(layout, omitted, membership.node_name(home))
 
 
 def _paths(

@@ -30,7 +30,7 @@ from storage_nodes.volumes import mounts, volume
 
 def gather(config: Config, invocation: Invocation) -> Facts:
     """Look at the home and the drives. A disk that fails or hangs is a fact like any other."""
-    home, relocation = Home(config.home), copies.find(config.home)
+    home, relocation = Home(config.home), copies.find(config.home, invocation.drives)
     survey = drive_survey.take(config, invocation.drives, relocation)
     present = [one.path for one in survey.drives if one.state is DriveState.PRESENT]
     responsive = [one.path for one in survey.drives if one.state is not DriveState.FAILING]

@@ -2,7 +2,9 @@
 
 import asyncio
 import os
+import time
 from collections.abc import Callable
+from contextlib import suppress
 from pathlib import Path
 from typing import Any
 
@@ -23,10 +25,12 @@ from storage_nodes.cluster import registration
 from storage_nodes.models import Drive, Node
 from storage_nodes.node import added_drives
 from storage_nodes.node.host import this_host
-from storage_nodes.node.identity import IDENTITY, DriveRefused, format_drive
+from storage_nodes.node.identity import IDENTITY, LOCATION, DriveRefused, format_drive
 from storage_nodes.node.keyfile import load
 from storage_nodes.policy import DEFAULT_GROUP, group_name
 from storage_nodes.stores.http import HttpNode
+
+_LOCATION_WITHIN_S = 20.0
 
 
 def add_drive(
@@ -66,7 +70,28 @@ def add_drive(
         drive = registration.drive_row(node, path, identity.drive, group)
         audit.record(actor, "drive.add", str(drive.pk), path=str(path), group=drive.group)
         enqueue(REBALANCE, detail={"full": True})
+    _wait_for_location(path)
     return drive
+
+
+def ensure_served(drive: Drive) -> None:
+    """Have the drive's node serve its path, if the node runs and was not started with that."""
+
+    async def attach(client: HttpNode) -> None:
+        lines = (await client.drives(drive.node.name))["drives"]
+        if all(line["path"] != drive.path for line in lines):
+            await client.attach(drive.node.name, drive.path)
+
+    with suppress(NodeUnreachable):
+        _ask(drive.node, attach)
+
+
+def _wait_for_location(path: Path) -> None:
+    """The runner notices a new drive, and leaves on it what leads back to the store."""
+    deadline = time.monotonic() + _LOCATION_WITHIN_S
+    is_expected = os.path.exists(config().home / LOCATION)
+    while is_expected and not os.path.exists(path / LOCATION) and time.monotonic() < deadline:
+        time.sleep(0.1)
 
 
 def add_directory(node: Node, path: Path, weight: float) -> Drive:

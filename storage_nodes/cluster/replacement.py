@@ -57,8 +57,8 @@ def was_replaced(drive: Drive) -> bool:
 
 
 @transaction.atomic
-def take_back(drive: Drive, path: Path, *, actor: str) -> None:
-    """Put a replaced drive that is at `path` again into service, in place of its stand-in."""
+def take_back(drive: Drive, path: Path, *, actor: str) -> list[int]:
+    """Put a replaced drive that is at `path` again into service. Returns its stand-ins."""
     stand_ins = list(_stand_ins(drive, str(path)).values_list("pk", flat=True))
     statements.rows("SELECT drives_gone(%s::integer[], '')", stand_ins)
     Drive.objects.filter(pk__in=stand_ins).update(reason=REPLACED)
@@ -66,6 +66,7 @@ def take_back(drive: Drive, path: Path, *, actor: str) -> None:
         state=Drive.State.ACTIVE, path=str(path), reason="", gone_since=None
     )
     audit.record(actor, "drive.take_back", str(drive.pk), path=str(path), instead_of=stand_ins)
+    return stand_ins
 
 
 def _stand_ins(drive: Drive, path: str) -> QuerySet[Drive]:

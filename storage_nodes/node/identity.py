@@ -18,6 +18,8 @@ from storage_nodes.node.disk import CWD, Disk, OwnedFd
 from storage_nodes.volumes import scratch
 
 IDENTITY = "objstore.json"
+# Where the drive's store is. The runner writes it.
+LOCATION = "location.json"
 FORMAT = "objstore drive"
 VERSION = 1
 

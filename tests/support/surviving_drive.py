@@ -34,6 +34,7 @@ def main():
             assert store.start(), store.output
             store.s3.create_bucket(Bucket=BUCKET)
             store.manage("drive", "add", str(second))
+            assert (second / "objstore.keys").exists()
             written = Round(store, "first", random.Random(1))
             written.revoke()
             wait_for(lambda: not store.sql(WITHOUT_REDUNDANCY), "a second copy", within_s=240)

@@ -2,7 +2,7 @@
 
 import shutil
 from dataclasses import replace
-from unittest.mock import Mock
+from unittest.mock import AsyncMock, Mock
 
 import pytest
 from django.core.management.base import CommandError
@@ -290,6 +290,22 @@ def test_the_former_path_of_an_added_drive_is_forgotten(single, home, tmp_path):
 
     assert added_drives.of_home(home) == [tmp_path / "moved"]
     assert registered() == ["drive-1", "moved"]
+
+
+@pytest.mark.parametrize(("served", "attachments"), [("ab", 0), ("a", 1)])
+def test_a_replacement_is_served_even_if_its_path_was_not_named(
+    home, tmp_path, monkeypatch, served, attachments
+):
+    prepare("a", "b")
+    shutil.rmtree("b")
+    (home / "nodes" / "node-1").mkdir(parents=True)
+    node = AsyncMock()
+    node.drives.return_value = {"drives": [{"path": str(tmp_path / one)} for one in served]}
+    monkeypatch.setattr(expansion, "HttpNode", Mock(return_value=node))
+
+    run("drive", "replace", str(Drive.objects.get(path__endswith="/b").pk))
+
+    assert node.attach.await_count == attachments
 
 
 def test_a_drive_that_an_operator_removed_stays_removed():

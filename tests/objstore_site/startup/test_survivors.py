@@ -160,9 +160,10 @@ def test_one_drive_leads_to_the_others_that_survived(tmp_path):
     with_keys(drives)
     shutil.rmtree(tmp_path / "disk0")
 
-    facts, _ = server(tmp_path / "added", home=tmp_path / "home")
+    facts, plan = server(tmp_path / "added", home=tmp_path / "home")
 
     assert (set(facts.present), facts.home.copy) == (set(drives[1:]), None)
+    assert [one.path for one in plan.missing] == drives[:1]
 
 
 def test_a_copy_of_a_drive_never_leads_to_the_originals_drives(tmp_path):
@@ -174,6 +175,20 @@ def test_a_copy_of_a_drive_never_leads_to_the_originals_drives(tmp_path):
     assert (facts.present, Step.MARK_COPY in plan.steps) == ([copy], True)
     with pytest.raises(Complaint, match="belongs to the store in"):
         server(tmp_path / "drill", tmp_path / "a")
+
+
+@pytest.mark.parametrize("is_original_mounted", [True, False])
+def test_a_copied_home_takes_the_named_copy_of_its_added_drive(tmp_path, is_original_mounted):
+    first, _ = stopped_store(tmp_path, disks=1, added=[tmp_path / "second"])
+    home = shutil.copytree(first, tmp_path / "copy1")
+    copy = shutil.copytree(tmp_path / "second", tmp_path / "copy2")
+    if not is_original_mounted:
+        shutil.rmtree(first)
+
+    facts, plan = server(home, copy)
+
+    assert (facts.present, facts.invocation.drives) == ([one_drive.drive_path(home), copy], ())
+    assert Step.MARK_COPY in plan.steps
 
 
 def test_a_neighbours_drive_does_not_prevent_a_new_store(tmp_path):
