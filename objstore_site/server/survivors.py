@@ -131,11 +131,15 @@ def search(directory: Path) -> list[Path]:
 def _is_original(drive: Path, recorded: Location) -> bool:
     """Whether it is at its recorded path, or at its recorded place on its own file system."""
     now = mounts.Position.of(drive)
-    return any(
-        one.path == now.path
-        or (now.file_system and (one.file_system, one.inner) == (now.file_system, now.inner))
-        for one in recorded.drives.values()
-    )
+    for one in recorded.drives.values():
+        if one.path == now.path:
+            return True
+        if one.inner == now.inner and one.file_system in ("", now.file_system):
+            # Without an identity, a disk and its mirror differ only in that both exist.
+            twins = map(location.drive_of, probe.responsive([Path(one.path)]))
+            if one.file_system or location.drive_of(drive) not in twins:
+                return True
+    return False
 
 
 def _has_other_home(drive: Path, recorded: Location, homes: Sequence[Path]) -> bool:

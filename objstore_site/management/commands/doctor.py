@@ -11,7 +11,7 @@ from objstore_site.hosts.doctor import NEEDS_DATABASE, examine
 from objstore_site.startup import copies
 
 # Without a database, these checks only repeat or contradict the preview of the start.
-_NEED_A_START = ("database", "redis", "keys", "nodes")
+_NEED_A_START = ("database", "redis", "nodes")
 
 
 class Command(StoreCommand):
@@ -38,9 +38,11 @@ class Command(StoreCommand):
         results = examine(config()) if preview is None or preview.may_use_servers else {}
         lines = [*preview.lines(), ""] if preview else []
         is_offline = preview is not None and not config().database.url
+        lacks_keys = preview is not None and not preview.facts.keys.are_in_home
+        hidden = (*_NEED_A_START, "keys") if lacks_keys else _NEED_A_START
         for name, findings in results.items():
             shown = [f"{one.level:8} {name}: {one.problem}\n{'':8} {one.fix}" for one in findings]
-            if not (is_offline and (name in _NEED_A_START or findings == [NEEDS_DATABASE])):
+            if not (is_offline and (name in hidden or findings == [NEEDS_DATABASE])):
                 lines += shown or [f"{'ok':8} {name}"]
         results |= preview.findings() if preview else {}
         self.stdout.write(to_json(results) if options["json"] else "\n".join(lines))

@@ -308,6 +308,16 @@ def test_a_replacement_is_served_even_if_its_path_was_not_named(
     assert node.attach.await_count == attachments
 
 
+def test_a_stopped_node_serves_such_a_replacement_from_its_next_start(single, home, tmp_path):
+    lost = expansion.add_directory(Node.objects.get(), tmp_path / "lost", 1)
+    added_drives.replace(home / "nodes" / "node-1", [])
+    shutil.rmtree("lost")
+
+    run("drive", "replace", str(lost.pk))
+
+    assert added_drives.of_home(home) == [tmp_path / "lost"]
+
+
 def test_a_drive_that_an_operator_removed_stays_removed():
     prepare("a", "b")
     Drive.objects.filter(path__endswith="/b").update(state="removed", gone_since=Now())

@@ -32,6 +32,13 @@ def test_it_shows_how_a_lost_home_would_be_recovered(tmp_path):
     assert set(tmp_path.rglob("*")) == before
 
 
+def test_it_still_reports_a_missing_master_key(tmp_path):
+    home, _ = stopped_store(tmp_path)
+    (home / "keys" / "master.key").unlink()
+
+    assert "master.key" in doctor(home).stdout
+
+
 def test_a_refusal_is_an_error(tmp_path):
     home, _ = stopped_store(tmp_path / "live", disks=1)
     copy = shutil.copytree(home, tmp_path / "copy", copy_function=os.link)

@@ -8,7 +8,7 @@ from pathlib import Path
 import pytest
 
 from objstore_site.home import contents
-from objstore_site.server import directories
+from objstore_site.server import directories, survivors
 from objstore_site.startup import drive_survey
 from objstore_site.startup.execution import require_plan
 from objstore_site.startup.planning import Step
@@ -113,6 +113,16 @@ def test_the_system_disk_takes_a_moved_homes_place_only_on_request(tmp_path, mon
     [(facts, plan)] = advised(tmp_path / "unmounted", tmp_path / "second")
 
     assert (facts.home.path.name, Step.REBUILD in plan.steps) == ("unmounted", True)
+
+
+@pytest.mark.parametrize(("how", "is_used"), [(shutil.move, True), (shutil.copytree, False)])
+def test_a_volume_without_an_identity_is_told_from_its_mirror(tmp_path, monkeypatch, how, is_used):
+    old, new = tmp_path / "old", tmp_path / "new"
+    monkeypatch.setattr(mounts, "table", lambda: [Mount(one, Path("/")) for one in (old, new)])
+    first, _ = stopped_store(tmp_path, disks=1, added=[old / "deep"])
+    how(old, new)
+
+    assert survivors.drives_in(new, [first]) == ([new / "deep"] if is_used else [])
 
 
 def test_alone_it_names_commands_that_rebuild_the_store(grown):
