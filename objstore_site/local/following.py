@@ -24,12 +24,16 @@ if TYPE_CHECKING:
 
 
 class DiskFollower:
-    """`facts` are those with which the start ended."""
+    """`facts` are those with which the start ended, and `watcher` is from before it."""
 
-    def __init__(self, config: Config, plan: Plan, terminal: Terminal, facts: Facts) -> None:
+    def __init__(
+        self, config: Config, plan: Plan, terminal: Terminal, facts: Facts, watcher: Watcher
+    ) -> None:
         self._config, self._plan, self._terminal = config, plan, terminal
         self._at_start = replace(facts, home=replace(facts.home, is_running=True))
-        self._watcher = Watcher(config, decide(self._at_start))
+        self._watcher = watcher
+        watcher.unfinished = decide(self._at_start)
+        watcher.accept_current_state()
         self._refresh: Preparation | None = None
         self.started_outdated = False
 

@@ -40,6 +40,7 @@ from objstore_site.running import forget_servers
 from objstore_site.startup.execution import require_plan
 from objstore_site.startup.facts import Facts, Invocation
 from objstore_site.startup.gathering import gather
+from objstore_site.startup.watching import Watcher
 from objstore_site.supervision.child import Child
 from objstore_site.supervision.supervisor import StopRequested, Supervisor
 from objstore_site.supervision.terminal import Terminal
@@ -90,7 +91,8 @@ class Runner:
         is_first_start = not self.home.credentials.exists()
         try:
             supervisor.is_interruptible = True
-            self._launch(self._prepare(), is_first_start=is_first_start)
+            watcher = Watcher(self.config)  # first, to notice a disk that is mounted meanwhile
+            self._launch(self._prepare(), watcher, is_first_start=is_first_start)
             supervisor.is_interruptible = False
             self._serve()
         except StopRequested:
@@ -135,10 +137,10 @@ class Runner:
             self._plan_again()
         return facts
 
-    def _launch(self, facts: Facts, *, is_first_start: bool) -> None:
+    def _launch(self, facts: Facts, watcher: Watcher, *, is_first_start: bool) -> None:
         assert self.plan is not None
         terminal = self.terminal
-        self._follower = DiskFollower(self.config, self.plan, terminal, facts)
+        self._follower = DiskFollower(self.config, self.plan, terminal, facts, watcher)
         self._supervisor.launch(self.plan.nodes())
         terminal.step("nodes", f"{self.config.cluster.nodes} started")
         self._took_requests = True

@@ -20,14 +20,18 @@ _FIRST_RETRY_S, _LAST_RETRY_S = 5.0, 300.0
 class Watcher:
     """The runner asks it whenever it is awake anyway. `unfinished` is what is left of the plan."""
 
-    def __init__(self, config: Config, unfinished: StartPlan) -> None:
-        self.unfinished = unfinished
+    def __init__(self, config: Config) -> None:
+        self.unfinished = StartPlan()
         self._home = config.home
         self._files = [config.crypto.master_key_file, config.nodes.key_file]
         self._table = OwnedFd(os.open(mounts.TABLE, os.O_RDONLY))
         self._poller = select.poll()
         self._poller.register(self._table.fd, select.POLLPRI)
         self._retry_s, self._retried = _FIRST_RETRY_S, monotonic()
+        self.accept_current_state()
+
+    def accept_current_state(self) -> None:
+        """After the start's own changes. A disk that was mounted meanwhile still counts."""
         self._mounts, self._times = self._drive_mounts(), self._modified()
 
     def has_changed(self) -> bool:

@@ -47,5 +47,5 @@ class Command(StoreCommand):
         results |= preview.findings() if preview else {}
         self.stdout.write(to_json(results) if options["json"] else "\n".join(lines))
         if any(one.level == "error" for findings in results.values() for one in findings):
-            stopped = "The other checks need a running store."
+            stopped = "Some checks failed, or need a running store."
             raise CommandError(stopped if is_offline else "Some checks failed.", returncode=3)
