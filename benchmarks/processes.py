@@ -17,7 +17,7 @@ _TICKS = os.sysconf("SC_CLK_TCK")
 UNNAMED = "other"
 # The first pattern that matches the command line names the role.
 _ROLES = (
-    ("fork-server", re.compile(r"local\.fork_server")),
+    ("fork-server", re.compile(r"(local|supervision)\.fork_server")),
     ("runner", re.compile(r"objstore_site\.(local|cli)|manage\.py server ")),
     ("select", re.compile(r" objects\.select ")),
     ("postgres", re.compile(r"postgres")),
