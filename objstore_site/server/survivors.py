@@ -35,8 +35,8 @@ def drives_in(directory: Path, homes: Sequence[Path]) -> list[Path]:
         path
         for path in search(directory)
         if (recorded := location.read(path))
-        and _is_original(path, recorded)
         and not _has_other_home(path, recorded, homes)
+        and _is_original(path, recorded)
     ]
 
 
@@ -131,14 +131,18 @@ def search(directory: Path) -> list[Path]:
 def _is_original(drive: Path, recorded: Location) -> bool:
     """Whether it is at its recorded path, or at its recorded place on its own file system."""
     now = mounts.Position.of(drive)
-    for one in recorded.drives.values():
-        if one.path == now.path:
-            return True
-        if one.inner == now.inner and one.file_system in ("", now.file_system):
-            # Without an identity, a disk and its mirror differ only in that both exist.
-            twins = map(location.drive_of, probe.responsive([Path(one.path)]))
-            if one.file_system or location.drive_of(drive) not in twins:
-                return True
+    alike = [one for one in recorded.drives.values() if one.inner == now.inner]
+    if any(one.path == now.path for one in recorded.drives.values()):
+        return True
+    if now.file_system and any(one.file_system == now.file_system for one in alike):
+        return True
+    unidentified = [Path(one.path) for one in alike if not one.file_system]
+    twins = map(location.drive_of, probe.responsive(unidentified))
+    if unidentified and location.drive_of(drive) not in twins:
+        raise Complaint(
+            f"{drive} is either the drive that was at {unidentified[0]} or a copy of it, so nothing"
+            " was changed. To use it, name that directory itself. Otherwise name another directory."
+        )
     return False
 
 

@@ -115,14 +115,18 @@ def test_the_system_disk_takes_a_moved_homes_place_only_on_request(tmp_path, mon
     assert (facts.home.path.name, Step.REBUILD in plan.steps) == ("unmounted", True)
 
 
-@pytest.mark.parametrize(("how", "is_used"), [(shutil.move, True), (shutil.copytree, False)])
-def test_a_volume_without_an_identity_is_told_from_its_mirror(tmp_path, monkeypatch, how, is_used):
+def test_a_mirror_on_a_volume_without_an_identity_is_used_only_by_name(tmp_path, monkeypatch):
     old, new = tmp_path / "old", tmp_path / "new"
     monkeypatch.setattr(mounts, "table", lambda: [Mount(one, Path("/")) for one in (old, new)])
     first, _ = stopped_store(tmp_path, disks=1, added=[old / "deep"])
-    how(old, new)
+    shutil.copytree(old, new)
+    assert survivors.drives_in(new, [first]) == []
 
-    assert survivors.drives_in(new, [first]) == ([new / "deep"] if is_used else [])
+    shutil.rmtree(old)
+
+    with pytest.raises(Complaint, match="name that directory itself"):
+        survivors.drives_in(new, [first])
+    assert survivors.drives_in(new / "deep", [first]) == [new / "deep"]
 
 
 def test_alone_it_names_commands_that_rebuild_the_store(grown):
