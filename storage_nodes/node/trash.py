@@ -69,6 +69,9 @@ class Trash:
         self._partial_copies: list[str] = []
         self._lock = threading.Lock()
         self._entries: dict[FileName, _Entry] = {}
+        # Shards whose copy did not fit spend their trash period under their own names.
+        self._waiting: dict[FileName, _Entry] = {}
+        self._expired: set[FileName] = set()
         # Of those that were looked at. Read without the lock, which an unlink may hold for long.
         self.size_bytes = 0
         self._purged_ms = 0
@@ -98,7 +101,10 @@ class Trash:
         return entry.path if entry else None
 
     def put(self, name: FileName) -> bool:
-        """Move a published shard here, durably; False when there is none."""
+        """Move a published shard here, durably; False when there is none.
+
+        Raises `NoSpaceToCopy` if it has to stay where it is. The caller tries again later.
+        """
         # Nothing is moved into a folder that a power cut could take away.
         self._folders.make_durable(FOLDER)
         with self._lock:
@@ -108,11 +114,15 @@ class Trash:
             try:
                 self._naming.move(name.path, entry.path)
             except NoSpaceToCopy:
-                # A full drive purges its trash anyway, and deleting must free space.
+                if name not in self._expired:
+                    self._waiting.setdefault(name, entry)
+                    raise
                 self._disk.unlink(name.path, root=self._root.fd)
                 self._record_purge(entry.at_ms)
             else:
                 self._enter(entry)
+            self._waiting.pop(name, None)
+            self._expired.discard(name)
         _renamed.hit()
         # First where it went, then where it came from: in between it has two names, never none.
         self._folders.sync(FOLDER)
@@ -162,6 +172,11 @@ class Trash:
         """
         with self._lock:
             entries = list(self._entries.values())
+            self._expired.update(
+                name
+                for name, entry in self._waiting.items()
+                if entry.age_s(trusts_downtime=False) >= than_s
+            )
         old = [entry for entry in entries if entry.age_s(trusts_downtime=trusts_downtime) >= than_s]
         return sum(self._unlink_if_there(entry) is not None for entry in old)
 
@@ -169,6 +184,8 @@ class Trash:
         """Delete oldest first until at most `at_most` bytes are left and `but_at_least` bytes
         were freed; how many bytes were freed."""
         freed = 0
+        if self._waiting:
+            self._expire_waiting(at_most - self.size_bytes, but_at_least - self.size_bytes)
         if self.size_bytes <= at_most and not but_at_least:
             return freed
         with self._lock:
@@ -178,6 +195,16 @@ class Trash:
                 break
             freed += self._unlink_if_there(entry) or 0
         return freed
+
+    def _expire_waiting(self, room_bytes: int, needed_bytes: int) -> None:
+        """Let the next `put` unlink what the trash would not have kept either."""
+        with self._lock:
+            waiting_bytes = sum(entry.size_bytes or 0 for entry in self._waiting.values())
+            excess_bytes = max(needed_bytes, waiting_bytes - room_bytes)
+            for name, entry in self._waiting.items():
+                if excess_bytes > 0:
+                    self._expired.add(name)
+                    excess_bytes -= entry.size_bytes or 0
 
     def _entry(self, name: FileName) -> _Entry | None:
         """Where the file of that name goes now; None when there is none."""

@@ -12,7 +12,7 @@ from uuid import UUID
 
 import pytest
 
-from objstore_core.base.errors import DriveFenced, ShardExists
+from objstore_core.base.errors import DriveFenced, DriveFull, ShardExists
 from storage_nodes.formats.shard_name import ShardName
 from storage_nodes.journal.rebuild.directories import Directory
 from storage_nodes.node import channel, identity, scrub
@@ -129,9 +129,22 @@ def test_an_interrupted_copy_loses_nothing_and_is_removed(limited, operation):
 
 
 @only_copying
-def test_deleting_frees_space_when_the_trash_has_none(limited):
+@pytest.mark.parametrize("limit", ["age", "size", "pressure"])
+def test_a_shard_that_does_not_fit_into_the_trash_is_kept_as_long(limited, limit):
     limited.publish(NAME)
     limited.disk.fail("write", errno.ENOSPC)
+    trash = limited.drive.trash_bin
+    for _ in range(2):
+        with pytest.raises(DriveFull):
+            limited.drive.trash(NAME)
+        limited.drive.tend_trash(1)
+    assert limited.drive.stat(NAME)
+
+    {
+        "age": lambda: trash.unlink_older(0),
+        "size": lambda: trash.shrink(at_most=0),
+        "pressure": lambda: trash.shrink(at_most=1 << 40, but_at_least=1),
+    }[limit]()
 
     assert limited.drive.trash(NAME)
     assert limited.drive.stat(NAME) is None
