@@ -7,7 +7,6 @@ marked so.
 
 from __future__ import annotations
 
-import json
 import os
 from collections.abc import Sequence
 from itertools import permutations
@@ -15,36 +14,13 @@ from pathlib import Path
 
 from objstore_core.base.config import Config
 from objstore_core.base.errors import ConfigurationError
-from objstore_core.base.io.files import replace_durably
 from objstore_site.home import location
-from storage_nodes.node import added_drives, one_drive
+from storage_nodes.node import added_drives, named_drives, one_drive
 from storage_nodes.node.identity import IDENTITY
 from storage_nodes.volumes import probe, volume
 
-_FILE = "drives.json"
-_VERSION = 1
-
-
-def remembered_drives(home: Path) -> list[Path]:
-    """The paths of the last start that named any; empty if none did."""
-    file = home / _FILE
-    try:
-        stored = json.loads(file.read_bytes())
-        if stored["version"] != _VERSION:
-            raise ValueError(f"version {stored['version']} is not supported")
-        return [Path(path) for path in stored["drives"]]
-    except (FileNotFoundError, NotADirectoryError):
-        return []
-    except (OSError, ValueError, KeyError, TypeError) as error:
-        raise ConfigurationError(
-            f"{file} cannot be read ({error}). Delete it and name all drive paths again."
-        ) from None
-
-
-def remember_drives(home: Path, paths: Sequence[Path]) -> None:
-    """Store the paths durably for later starts."""
-    stored = {"version": _VERSION, "drives": [str(path) for path in paths]}
-    replace_durably(home / _FILE, json.dumps(stored, indent=2) + "\n")
+remembered_drives = named_drives.read
+remember_drives = named_drives.write
 
 
 def node_count(config: Config) -> int:

@@ -21,6 +21,7 @@ from objstore_site.startup.facts import CopyFacts
 from storage_nodes.node import added_drives
 from storage_nodes.node.identity import IDENTITY
 from storage_nodes.volumes import probe
+from storage_nodes.volumes.mounts import Position
 
 _DATA_DIRECTORY = re.compile(r'"-D" "(.+?)/postgresql(/data)?"')
 
@@ -32,6 +33,8 @@ class Relocation:
     former: Path
     is_copy: bool
     drives: dict[Path, Path]
+    # Drives that stayed in place, and that an original on an unmounted disk may still need.
+    disputed: tuple[Path, ...] = ()
 
 
 def find(home: Path, given: Sequence[Path] = ()) -> Relocation | None:
@@ -43,7 +46,35 @@ def find(home: Path, given: Sequence[Path] = ()) -> Relocation | None:
     is_responsive = probe.errors([former]).get(former) in (None, errno.EACCES)
     if is_responsive and _same(former, home):
         return None
-    recorded = location.read(home)
+    beside = _new_paths(home, former, given)
+    candidates = probe.responsive([*beside, *beside.values()])
+    present = location.formatted(candidates, home / "keys" / "node.key")
+    came_along = [
+        old
+        for old, new in beside.items()
+        if new in present and not (old in present and _same(old, new))
+    ]
+    is_copy = any(old in present for old in came_along)
+    is_copy = is_copy or (is_responsive and _is_same_store(former, home))
+    follows = [old for old in beside if came_along and (is_copy or old not in present)]
+    drives = {old: beside[old] for old in follows}
+    is_doubtful = not is_copy and _may_have_original(home, is_responsive=is_responsive)
+    stayed = [old for old in beside if drives.get(old, old) == old and old not in given]
+    if is_copy or is_doubtful:
+        # Otherwise, this home would take such a drive, or its replacement, when it is mounted.
+        recorded = location.read(home)
+        for number, old in enumerate(beside, 1):
+            is_originals = old in stayed and (recorded is None or str(old) in recorded.drives)
+            has_others = came_along or old in added_drives.of_home(home)
+            if is_originals and has_others and old not in present:
+                drives[old] = real / "drives" / "not-copied" / str(number)
+    disputed = tuple(old for old in stayed if is_doubtful and old in present)
+    return Relocation(former, is_copy, drives, disputed)
+
+
+def _new_paths(home: Path, former: Path, given: Sequence[Path]) -> dict[Path, Path]:
+    """Where each drive is if it came along with the home."""
+    recorded, real = location.read(home), Path(os.path.realpath(home))
     positions = recorded.drives if recorded else {}
     beside = {}
     for path in (*remembered_drives(home), *added_drives.of_home(home)):
@@ -55,17 +86,17 @@ def find(home: Path, given: Sequence[Path] = ()) -> Relocation | None:
     for path in probe.responsive(beside if named else ()):
         if (identity := location.drive_of(path)) and identity in named:
             beside[path] = named[identity]
-    candidates = probe.responsive([*beside, *beside.values()])
-    present = location.formatted(candidates, home / "keys" / "node.key")
-    came_along = [
-        old
-        for old, new in beside.items()
-        if new in present and not (old in present and _same(old, new))
-    ]
-    is_copy = any(old in present for old in came_along)
-    is_copy = is_copy or (is_responsive and _is_same_store(former, home))
-    follows = [old for old in beside if came_along and (is_copy or old not in present)]
-    return Relocation(former, is_copy, {old: beside[old] for old in follows})
+    return beside
+
+
+def _may_have_original(home: Path, *, is_responsive: bool) -> bool:
+    """Whether the former home's disk is away, and this is not that disk at a new mount point."""
+    if (recorded := location.read(home)) is None:
+        return False
+    was, now = recorded.home, Position.of(home)
+    if was.inner == now.inner and was.file_system in ("", now.file_system):
+        return False
+    return not is_responsive or was.is_unmounted()
 
 
 def describe(config: Config, found: Relocation | None) -> CopyFacts | None:
@@ -105,8 +136,7 @@ def of_drives(home: Path, present: Sequence[Path]) -> CopyFacts | None:
 def other_homes(home: Path, present: Sequence[Path], found: Relocation | None) -> dict[Path, Path]:
     """Those of the drives that another home uses, each with that home."""
     owners = [found.former] if found and found.is_copy else []
-    if recorded := location.newest(present):
-        owners.append(Path(recorded.home.path))
+    owners += [Path(one.home.path) for one in map(location.read, present) if one]
     shared: dict[Path, Path] = {}
     for owner in probe.responsive(set(owners) - {Path(os.path.realpath(home))}):
         # A home whose disk has turned read-only cannot run, and may be replaced by a new one.
@@ -121,6 +151,10 @@ def own_drives(home: Path, paths: Sequence[Path], *, are_recorded: bool = False)
     found = find(home)
     if found and are_recorded:
         paths = [found.drives.get(path, path) for path in paths]
+        if found.disputed:
+            remedy = "name each drive with --drive"
+            refusal = refusals.of_disputed_drive(home, found.disputed[0], found.former, remedy)
+            raise ConfigurationError(refusal.message)
     present = location.formatted(probe.responsive(paths))
     for path, owner in other_homes(home, present, found).items():
         raise ConfigurationError(refusals.of_shared_drive(home, path, owner).message)

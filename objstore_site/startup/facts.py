@@ -43,6 +43,8 @@ class HomeFacts:
     unmounted_at: str = ""
     moved_from: Path | None = None
     copy: CopyFacts | None = None
+    # Drives that nobody named, and that may belong to an original at `moved_from`.
+    disputed_drives: tuple[Path, ...] = ()
 
 
 @dataclass(frozen=True, kw_only=True)

@@ -44,6 +44,7 @@ def gather(config: Config, invocation: Invocation) -> Facts:
             is_cluster_member=membership.read(home.path) is not None,
             unmounted_at=_missing_mount(home.path, here),
             moved_from=relocation.former if relocation else None,
+            disputed_drives=relocation.disputed if relocation else (),
             copy=copies.describe(config, relocation) or copies.of_drives(home.path, present),
         ),
         recorded=recorded,

@@ -20,6 +20,7 @@ class Reason(StrEnum):
     COPY_OF_MEMBER = auto()
     COPY_SHARES_SERVERS = auto()
     DRIVE_OF_OTHER_HOME = auto()
+    DRIVE_DISPUTED = auto()
     DRIVE_OF_OTHER_STORE = auto()
     DRIVE_MUST_BE_ADDED = auto()
     HOME_UNMOUNTED = auto()
@@ -74,6 +75,15 @@ def of_shared_drive(home: Path, drive: Path, owner: Path) -> Refusal:
     )
 
 
+def of_disputed_drive(home: Path, drive: Path, former: Path, remedy: str) -> Refusal:
+    """While the former home's disk is away, a copy cannot be told from a move."""
+    return Refusal(
+        Reason.DRIVE_DISPUTED,
+        f"The drive {drive} was last used by the home {former}, whose disk is not available, so"
+        f" nothing was changed. If {home} replaces that home for good, {remedy}.",
+    )
+
+
 def of_damage(damage: str) -> Refusal:
     """For a damaged database that this host cannot rebuild alone."""
     return Refusal(
@@ -88,6 +98,10 @@ def _drives(facts: Facts) -> Iterator[Refusal]:
     for drive in facts.drives:
         if drive.other_home:
             yield of_shared_drive(home, drive.path, drive.other_home)
+    if (disputed := facts.home.disputed_drives) and facts.home.moved_from:
+        outer = [one.path for one in facts.drives if not one.path.is_relative_to(home)]
+        remedy = f"start it once with {_command(facts.invocation.command, '--home', home, *outer)}"
+        yield of_disputed_drive(home, disputed[0], facts.home.moved_from, remedy)
     foreign = [one for one in facts.drives if one.state is DriveState.OTHER_STORE]
     # At a known path, such a drive is merely left out.
     if paths := [one.path for one in foreign if not one.was_used and one.path in given]:

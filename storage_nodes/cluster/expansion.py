@@ -1,7 +1,6 @@
 """Adds a drive to a running node. Runs on the node's host, because a node never formats."""
 
 import asyncio
-import json
 import os
 import time
 from collections.abc import Callable
@@ -72,29 +71,6 @@ def add_drive(
         enqueue(REBALANCE, detail={"full": True})
     _wait_for_location(path)
     return drive
-
-
-def ensure_served(drive: Drive) -> None:
-    """Have the drive's node serve its path, now or from its next start."""
-
-    async def attach(client: HttpNode) -> None:
-        lines = (await client.drives(drive.node.name))["drives"]
-        if all(line["path"] != drive.path for line in lines):
-            await client.attach(drive.node.name, drive.path)
-
-    try:
-        _ask(drive.node, attach)
-    except NodeUnreachable:
-        if not _is_in_location(drive.path):
-            added_drives.record(config().home / "nodes" / drive.node.name, Path(drive.path))
-
-
-def _is_in_location(path: str) -> bool:
-    """Whether the runner had this path among its drives at its last start."""
-    try:
-        return path in json.loads((config().home / LOCATION).read_bytes())["drives"]
-    except (OSError, ValueError, KeyError, TypeError):
-        return False
 
 
 def _wait_for_location(path: Path) -> None:

@@ -19,7 +19,8 @@ from objstore_core.tenants import audit
 from storage_nodes.cluster import registration
 from storage_nodes.history_models import DriveCoverage
 from storage_nodes.models import Drive
-from storage_nodes.node.identity import DriveRefused, format_drive
+from storage_nodes.node import added_drives, named_drives
+from storage_nodes.node.identity import LOCATION, DriveRefused, format_drive
 from storage_nodes.volumes import probe
 
 REPLACED = "It was replaced, and is removed once its data is rebuilt."
@@ -78,6 +79,19 @@ def require_local(drive: Drive) -> None:
     """Another host's drive may have the same path as one of ours."""
     if not (config().home / "nodes" / drive.node.name).is_dir():
         raise InvalidRequest(f"Run this on the host of {drive.node.name}, with that node's home.")
+    # In a copy of a store, the database still has the paths of the original's drives.
+    if not _is_listed(config().home, Path(drive.path)):
+        raise InvalidRequest(
+            f"This home does not use {drive.path}, so nothing was replaced. Add the new disk with"
+            f" `objstore drive add PATH`, and then run `objstore drive remove {drive.pk}`."
+        )
+
+
+def _is_listed(home: Path, path: Path) -> bool:
+    if not (home / LOCATION).exists():  # `objstore serve` takes its drives from the command line
+        return True
+    named = named_drives.read(home)
+    return path in (*named, *added_drives.of_home(home)) or (not named and home in path.parents)
 
 
 def advice(number: int, path: str, state: str, reason: str) -> tuple[str, str]:

@@ -1,6 +1,7 @@
 """The drives that were added to a running node, which it serves again after a restart."""
 
 import json
+import os
 from pathlib import Path
 
 from objstore_core.base.errors import ConfigurationError
@@ -44,3 +45,7 @@ def replace(state: Path, paths: list[Path]) -> None:
     """Record exactly these paths, durably."""
     drives = [str(one) for one in dict.fromkeys(paths)]
     replace_durably(state / _FILE, json.dumps({"version": _VERSION, "drives": drives}) + "\n")
+    owner = state.stat()
+    if os.geteuid() == 0 and (state / _FILE).stat().st_uid != owner.st_uid:
+        # Root runs commands for a store that has given up root.
+        os.chown(state / _FILE, owner.st_uid, owner.st_gid, follow_symlinks=False)

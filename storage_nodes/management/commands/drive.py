@@ -111,7 +111,6 @@ class Command(NounCommand):
         lost = _drive(options["drive"])
         replacement.require_local(lost)
         drive = replacement.replace(lost, actor=ACTOR)
-        expansion.ensure_served(drive)
         if warning := system_disk.warning(Path(drive.path)):
             self.stderr.write(warning)
         return cluster.drive_line(_drive(str(drive.pk)))

@@ -2,7 +2,7 @@
 
 import shutil
 from dataclasses import replace
-from unittest.mock import AsyncMock, Mock
+from unittest.mock import Mock
 
 import pytest
 from django.core.management.base import CommandError
@@ -292,30 +292,19 @@ def test_the_former_path_of_an_added_drive_is_forgotten(single, home, tmp_path):
     assert registered() == ["drive-1", "moved"]
 
 
-@pytest.mark.parametrize(("served", "attachments"), [("ab", 0), ("a", 1)])
-def test_a_replacement_is_served_even_if_its_path_was_not_named(
-    home, tmp_path, monkeypatch, served, attachments
-):
-    prepare("a", "b")
-    shutil.rmtree("b")
-    (home / "nodes" / "node-1").mkdir(parents=True)
-    node = AsyncMock()
-    node.drives.return_value = {"drives": [{"path": str(tmp_path / one)} for one in served]}
-    monkeypatch.setattr(expansion, "HttpNode", Mock(return_value=node))
-
-    run("drive", "replace", str(Drive.objects.get(path__endswith="/b").pk))
-
-    assert node.attach.await_count == attachments
-
-
-def test_a_stopped_node_serves_such_a_replacement_from_its_next_start(single, home, tmp_path):
+def test_a_path_that_only_the_database_knows_is_not_replaced(single, home, tmp_path):
     lost = expansion.add_directory(Node.objects.get(), tmp_path / "lost", 1)
     added_drives.replace(home / "nodes" / "node-1", [])
+    (home / "location.json").touch()
     shutil.rmtree("lost")
 
-    run("drive", "replace", str(lost.pk))
+    with pytest.raises(CommandError, match="does not use"):
+        run("drive", "replace", str(lost.pk))
+    assert not (tmp_path / "lost").exists()
 
-    assert added_drives.of_home(home) == [tmp_path / "lost"]
+    added_drives.replace(home / "nodes" / "node-1", [tmp_path / "lost"])
+    run("drive", "replace", str(lost.pk))
+    assert (tmp_path / "lost").exists()
 
 
 def test_a_drive_that_an_operator_removed_stays_removed():

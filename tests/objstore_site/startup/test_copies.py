@@ -11,6 +11,8 @@ from objstore_site.home.drives import remembered_drives
 from objstore_site.management.commands.rebuild import home_drives
 from objstore_site.startup import copies, layouts
 from objstore_site.startup.planning import Step, decide
+from objstore_site.startup.refusals import Reason
+from storage_nodes.volumes.mounts import Position
 from tests.support.repository import REPOSITORY
 from tests.support.stopped_store import config_of, facts_of, stopped_store, with_keys
 
@@ -105,3 +107,37 @@ def test_a_new_home_on_copied_drives_is_a_copy(tmp_path, how, is_copy):
     plan = decide(facts_of(tmp_path / "another", drives_in(tmp_path / "new")))
 
     assert (Step.MARK_COPY in plan.steps) == is_copy
+
+
+@pytest.fixture
+def copy_without_its_added_drive(tmp_path):
+    home, _ = stopped_store(tmp_path, disks=1, added=[tmp_path / "added"])
+    return shutil.copytree(home, tmp_path / "copy")
+
+
+def test_while_the_former_home_is_unmounted_its_drive_must_be_named(
+    copy_without_its_added_drive, tmp_path, monkeypatch
+):
+    copy, added = copy_without_its_added_drive, tmp_path / "added"
+    shutil.rmtree(tmp_path / "disk0")
+    monkeypatch.setattr(Position, "is_unmounted", lambda self: self.path.endswith("disk0"))
+
+    refusal = decide(facts_of(copy)).refusal
+
+    assert refusal.reason is Reason.DRIVE_DISPUTED
+    assert f"server --home {copy} {added}`" in refusal.message
+    with pytest.raises(ConfigurationError, match="--drive"):
+        home_drives(copy)
+    assert decide(facts_of(copy, [added])).refusal is None
+
+
+def test_a_copy_does_not_wait_for_the_originals_missing_drive(
+    copy_without_its_added_drive, tmp_path
+):
+    shutil.rmtree(tmp_path / "added")
+
+    for _ in range(2):  # the first start fails later on
+        facts = facts_of(copy_without_its_added_drive)
+        assert all(one.path.is_relative_to(facts.home.path) for one in facts.drives)
+        if facts.corrected_layout:
+            layouts.record(facts)

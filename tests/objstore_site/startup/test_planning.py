@@ -132,6 +132,11 @@ REFUSALS = [
     (copy(shares_membership=True), "copy_of_member", "rename /original"),
     (copy(shares_servers=True), "copy_shares_servers", "of its own"),
     (store("ok shared"), "drive_of_other_home", "rename /original"),
+    (
+        store(home={"moved_from": ORIGINAL, "disputed_drives": (Path("/disk0"),)}),
+        "drive_disputed",
+        "run --home /home /disk0",
+    ),
     (store("new-foreign"), "drive_of_other_store", "run --home /home/objstore-home /disk0`"),
     (store(home={"unmounted_at": "/mnt"}, keys=KEYS_ON_DRIVES), "home_unmounted", "at /mnt"),
     (store("", home={"unmounted_at": "/mnt"}, keys=NO_KEYS), "home_unmounted", "at /mnt"),
