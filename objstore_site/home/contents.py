@@ -11,7 +11,7 @@ from pathlib import Path
 from objstore_core.base.names import RESERVED_BUCKETS, is_bucket_name
 from objstore_site.home import location, record
 from objstore_site.system.complaint import Complaint
-from storage_nodes.node import one_drive
+from storage_nodes.node import added_drives, one_drive
 from storage_nodes.node.identity import IDENTITY
 
 # With several data directories, these are made in them.
@@ -22,7 +22,7 @@ _HOME_ENTRIES = (
     "run", "logs", "keys", "drives", "nodes", "tmp", "ha", "etcd", "etcd.*", "leases",
     "leases.*", "witness", "postgresql", "postgresql.*", "backup-scratch-*", "failpoints*",
     "credentials.json", "drives.json", "backup-*destination.json", record.FILE, "location.json",
-    "copy-of", one_drive.FILE,
+    "copy-of", one_drive.FILE, added_drives.NOT_COPIED,
 )  # fmt: skip
 _SIGNS_OF_A_HOME = (record.FILE, "run/runner.lock")
 _SIGNS_OF_A_STORE = ("keys/node.key", "keys/host.json", f"{location.INNER_DRIVE}/{IDENTITY}")

@@ -12,17 +12,24 @@ from objstore_core.base.config import Config
 from objstore_core.base.errors import InvalidRequest
 from objstore_site.preparation import host, nodes
 from objstore_site.preparation.first_credentials import ACTOR
-from objstore_site.startup import drive_survey, report
+from objstore_site.startup import copies, drive_survey, report
 from objstore_site.startup.facts import DriveFacts, DriveState, Facts
 from storage_nodes.cluster import holds, redundancy, replacement
 from storage_nodes.models import Drive
 
 
 def follow_new_home(config: Config, facts: Facts) -> None:
-    """The drives that were lost with the former home belong inside the new one."""
+    """The drives that were lost with the former home belong inside the new one.
+
+    So do those that a copy lacks.
+    """
+    configured = [one.path for one in facts.drives]
+    for row in _own_rows(config):
+        stand_in = copies.stand_in_path(config.home, Path(row.path))
+        if stand_in in configured and Path(row.path) not in configured:
+            _own_rows(config).filter(pk=row.pk).update(path=str(stand_in))
     if not (facts.home.is_new and facts.recorded):
         return
-    configured = [one.path for one in facts.drives]
     for former, relative in facts.recorded.inner_drives().items():
         if former not in configured and config.home / relative in configured:
             _own_rows(config).filter(path=str(former)).update(path=str(config.home / relative))

@@ -63,13 +63,18 @@ def find(home: Path, given: Sequence[Path] = ()) -> Relocation | None:
     if is_copy or is_doubtful:
         # Otherwise, this home would take such a drive, or its replacement, when it is mounted.
         recorded = location.read(home)
-        for number, old in enumerate(beside, 1):
+        for old in beside:
             is_originals = old in stayed and (recorded is None or str(old) in recorded.drives)
             has_others = came_along or old in added_drives.of_home(home)
             if is_originals and has_others and old not in present:
-                drives[old] = real / "drives" / "not-copied" / str(number)
+                drives[old] = stand_in_path(home, old)
     disputed = tuple(old for old in stayed if is_doubtful and old in present)
     return Relocation(former, is_copy, drives, disputed)
+
+
+def stand_in_path(home: Path, originals: Path) -> Path:
+    """Where a copy expects a drive that was not copied with it."""
+    return Path(os.path.realpath(home), added_drives.NOT_COPIED, *originals.parts[1:])
 
 
 def _new_paths(home: Path, former: Path, given: Sequence[Path]) -> dict[Path, Path]:
@@ -94,7 +99,7 @@ def _may_have_original(home: Path, *, is_responsive: bool) -> bool:
     if (recorded := location.read(home)) is None:
         return False
     was, now = recorded.home, Position.of(home)
-    if was.inner == now.inner and was.file_system in ("", now.file_system):
+    if was.file_system and (was.file_system, was.inner) == (now.file_system, now.inner):
         return False
     return not is_responsive or was.is_unmounted()
 

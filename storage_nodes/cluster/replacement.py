@@ -91,7 +91,9 @@ def _is_listed(home: Path, path: Path) -> bool:
     if not (home / LOCATION).exists():  # `objstore serve` takes its drives from the command line
         return True
     named = named_drives.read(home)
-    return path in (*named, *added_drives.of_home(home)) or (not named and home in path.parents)
+    if path in (*named, *added_drives.of_home(home)):
+        return True
+    return not named and home.resolve() in map(Path.resolve, path.parents)
 
 
 def advice(number: int, path: str, state: str, reason: str) -> tuple[str, str]:
@@ -104,6 +106,11 @@ def advice(number: int, path: str, state: str, reason: str) -> tuple[str, str]:
     problem = f"Drive {number} at {path} is missing. {reason}".strip()
     if reason == REPLACED:
         return problem, "Follow that with `objstore jobs list --family repair`."
+    if added_drives.NOT_COPIED in Path(path).parts:
+        return problem, (
+            "It was absent when this home was copied or moved. If no original needs it, run"
+            f" `objstore drive add PATH` with its path, or else `objstore drive remove {number}`."
+        )
     return problem, (
         "Mount its disk or an empty one there. To use the directory as it is, run"
         f" `objstore drive replace {number}`."

@@ -7,6 +7,8 @@ from pathlib import Path
 from objstore_core.base.errors import ConfigurationError
 from objstore_core.base.io.files import replace_durably
 
+# In a copied home, it has the paths of the drives that were not copied along.
+NOT_COPIED = "not-copied"
 _FILE = "added-drives.json"
 _VERSION = 1
 

@@ -19,6 +19,7 @@ from objstore_site.home.directory import Home
 from objstore_site.home.drives import remembered_drives
 from objstore_site.hosts.consolidation import consolidate
 from objstore_site.preparation.actions import Actions
+from objstore_site.startup import copies
 from objstore_site.startup.facts import Invocation
 from objstore_site.startup.gathering import gather
 from objstore_site.startup.planning import Step
@@ -321,3 +322,16 @@ def test_a_drive_that_is_gone_need_not_be_named():
     prepare("a", "c")
 
     assert registered() == ["a", "b", "c"]
+
+
+def test_a_drive_that_was_not_copied_gets_a_path_in_the_copy(home, tmp_path):
+    prepare("a", "b")
+    lost = expansion.add_directory(Node.objects.get(), tmp_path / "lost", 1)
+    stand_in = copies.stand_in_path(home, tmp_path / "lost")
+    added_drives.replace(home / "nodes" / "node-1", [stand_in])
+
+    facts = gather(config(), Invocation(drives=(tmp_path / "a", tmp_path / "b")))
+    Actions(config(), print).take(Step.REGISTER, facts)
+
+    assert Drive.objects.get(pk=lost.pk).path == str(stand_in)
+    assert "drive add" in replacement.advice(lost.pk, str(stand_in), "gone", "")[1]

@@ -45,6 +45,10 @@ SELECT count(*) FROM job
 _RETIRED = """
 SELECT count(*) FROM retired_layout WHERE trashed_at IS NULL AND not_before <= %s::timestamptz + %s
 """
+_RETRY_FAILED = """
+UPDATE retired_layout SET not_before = now()
+ WHERE trashed_at IS NULL AND claimed_at > now() - make_interval(secs => 2 * %s)
+"""
 
 
 @dataclass(frozen=True)
@@ -143,4 +147,7 @@ def _purge(phase: _Phase) -> Iterable[UUID]:
             log.warning("Trash purge failed", extra={"drive": drive, "why": str(error)})
         else:
             Drive.objects.filter(pk=drive).update(trash_bytes=space.trash_bytes)
-    return ()
+    # A shard that did not fit into the trash is unlinked by the first attempt after a purge.
+    if statements.changed(_RETRY_FAILED, collect.AGAIN_AFTER_S):
+        for _ in collect.trash_due(phase.here, phase.context):
+            yield phase.after
