@@ -5,7 +5,7 @@ from enum import StrEnum, auto
 from pathlib import Path
 
 from objstore_core.base.config import Config
-from objstore_site.embedded import postgres_failure
+from objstore_core.base.db import damage
 from objstore_site.home.contents import KEYS_FILE as KEYS_FILE
 from objstore_site.home.directory import Home
 from objstore_site.processes import job_runtime
@@ -44,7 +44,7 @@ def prefers_threads(config: Config) -> bool:
 
 def shows_damage(message: str) -> bool:
     """Whether an error of PostgreSQL without a SQLSTATE means damage."""
-    return postgres_failure.is_damage("", message)
+    return damage.is_damage("", message)
 
 
 def note_if_copied(home: Home) -> bool:

@@ -27,6 +27,7 @@ from storage_nodes.models import (
     Drive,
     DriveCoverage,
     GroupReservation,
+    MetadataCheck,
     Node,
     Zone,
 )
@@ -245,6 +246,15 @@ class DriveCoverageAdmin(ReadOnlyAdmin):
     list_select_related = ("drive",)
     search_fields = ("state",)
     ordering = ("drive_id",)
+
+
+@admin.register(MetadataCheck)
+class MetadataCheckAdmin(ReadOnlyAdmin):
+    """Damage holds collection; see `objstore status`."""
+
+    list_display = ("checked", "compared", "damage")
+    search_fields = ("damage",)
+    ordering = ("single",)
 
 
 @admin.register(DivergedRow)

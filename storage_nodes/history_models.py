@@ -77,3 +77,22 @@ class DivergedRow(models.Model):
 
     def __str__(self) -> str:
         return f"{self.table_name} {self.key}"
+
+
+class MetadataCheck(models.Model):
+    """The result of the last check of the database. There is at most one row."""
+
+    single = models.BooleanField(primary_key=True, db_default=True)
+    checked = models.DateTimeField(null=True, help_text="When the last whole check began")
+    took_s = models.FloatField(db_default=0.0)
+    compared = models.DateTimeField(null=True, help_text="When the rows last matched the journal")
+    origin = models.TextField(db_default="", help_text="The server and timeline that were checked")
+    damage = models.TextField(db_default="")
+    is_wrong = models.BooleanField(db_default=False, help_text="Requests would get wrong answers")
+    former_journal = models.JSONField(null=True, help_text="Where the previous lineage ended")
+
+    class Meta:
+        db_table = "metadata_check"
+
+    def __str__(self) -> str:
+        return self.damage or "No damage was found."

@@ -8,7 +8,7 @@ from django.contrib.postgres.fields import ArrayField
 from django.db import models
 from django.db.models import Q
 
-from storage_nodes.history_models import DatabaseHistory, DivergedRow, DriveCoverage
+from storage_nodes.history_models import DatabaseHistory, DivergedRow, DriveCoverage, MetadataCheck
 from storage_nodes.segment_models import RetiredLayout, Segment, SegmentCheck, SegmentShard
 
 __all__ = [
@@ -21,6 +21,7 @@ __all__ = [
     "Drive",
     "DriveCoverage",
     "GroupReservation",
+    "MetadataCheck",
     "Node",
     "RetiredLayout",
     "Segment",

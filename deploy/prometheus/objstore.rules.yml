@@ -126,6 +126,17 @@ groups:
         labels: {severity: warning}
         annotations: {summary: "Collection is held until the hosts that a recovery missed return or are removed."}
 
+      - alert: ObjstoreDatabaseDamaged
+        expr: max(objstore_metadata_damaged) > 0
+        labels: {severity: critical}
+        annotations: {summary: "The database is damaged; `objstore status` says what to do."}
+
+      - alert: ObjstoreMetadataCheckOverdue
+        expr: min(objstore_metadata_check_age_seconds) > 3 * 86400
+        for: 1h
+        labels: {severity: warning}
+        annotations: {summary: "The database has not been checked for three days; see the job `scrub_metadata`."}
+
       - alert: ObjstoreJournalLag
         expr: max(objstore_journal_lag_seconds) > 60
         for: 1m

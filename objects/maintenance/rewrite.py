@@ -49,6 +49,16 @@ def named(segment_id: UUID) -> Named:
     )
 
 
+def is_accounted(segment_id: UUID) -> bool:
+    """Whether recorded deletes explain every extent that is gone. If not, a check is queued."""
+    return bool(statements.one("SELECT segment_is_accounted(%s)", segment_id))
+
+
+def fold_ledger(limit: int) -> bool:
+    """Add that many deltas to the segments' accounts. Returns whether more may be waiting."""
+    return bool(statements.one("SELECT ledger_fold(%s)", limit) == limit)
+
+
 def ranges(segment_id: UUID) -> list[Range]:
     """What extents name of a segment outside of records."""
     rows = statements.rows(

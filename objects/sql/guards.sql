@@ -17,8 +17,12 @@ BEGIN
 END
 $$;
 
+-- The usage must agree, because a rebuild could not bring back lost rows of a deleted bucket.
 CREATE OR REPLACE FUNCTION bucket_is_empty(bucket uuid) RETURNS boolean LANGUAGE sql STABLE AS $$
-    SELECT NOT EXISTS (SELECT FROM version WHERE bucket_id = bucket)
+    SELECT NOT EXISTS (SELECT FROM version WHERE bucket_id = bucket) AND (
+        SELECT coalesce(sum(versions), 0) <= 0
+          FROM (SELECT versions FROM usage WHERE bucket_id = bucket
+                UNION ALL SELECT versions FROM usage_delta WHERE bucket_id = bucket) counted)
 $$;
 
 -- A locked version is not deleted and its lock not weakened. Governance gives way only to a writer who

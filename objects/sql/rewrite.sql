@@ -21,7 +21,7 @@ LANGUAGE sql STABLE SET enable_seqscan = off AS $$
       FROM segment s WHERE s.id > after AND s.state IN ('sealed', 'stored') ORDER BY s.id LIMIT most
 $$;
 
--- bury_unnamed: the segment is dead if no extent names it; true when this call decided so.
+-- bury_unnamed: the segment is dead if all its extents were deleted; true when this call decided so.
 CREATE OR REPLACE FUNCTION bury_unnamed(the_id uuid, grace interval) RETURNS boolean
 LANGUAGE plpgsql SET enable_seqscan = off AS $$
 BEGIN
@@ -29,8 +29,7 @@ BEGIN
     IF NOT FOUND THEN
         RETURN false;
     END IF;
-    PERFORM 1 FROM extent WHERE segment_id = the_id LIMIT 1;
-    IF FOUND THEN
+    IF NOT segment_is_released(the_id) THEN
         RETURN false;
     END IF;
     PERFORM bury(the_id, grace);
@@ -51,7 +50,7 @@ BEGIN
     PERFORM 1 FROM (
         SELECT "offset" FROM extent WHERE segment_id = the_id EXCEPT SELECT unnest(coded)
     ) AS missed WHERE coded IS NOT NULL LIMIT 1;
-    IF FOUND THEN
+    IF FOUND OR coded IS NOT NULL AND NOT segment_is_accounted(the_id) THEN
         RETURN false;
     END IF;
     RETURN layout_replace(
@@ -126,7 +125,7 @@ BEGIN
         ON moved.segment_id = e.segment_id AND moved.at = e."offset"
            AND moved.length >= coalesce(e.record_size, e.length)
      WHERE e.segment_id = ANY (sources) AND moved.at IS NULL;
-    IF missed > 0 THEN
+    IF missed > 0 OR NOT (SELECT bool_and(segment_is_accounted(id)) FROM unnest(sources) id) THEN
         RETURN false;
     END IF;
     -- Before the extents are held: it takes half as long as they do.

@@ -258,7 +258,7 @@ def _data(measured: dict[str, Any]) -> Iterator[Finding]:
 def _journal() -> Iterator[Finding]:
     if hold := holds.current():
         text = f"{hold.problem} {hold.fix}".replace("`", "")
-        yield Finding(text, "See the drives", _CLUSTER, bool(hold.ahead))
+        yield Finding(text, "See the drives", _CLUSTER, hold.is_critical)
     spare, url = exposure.of_journal(), "/ui/jobs/?type=journal"
     if (spare["drives"] or 0) < 0:
         text = "A journal file has no readable copy, so a lost database could not be rebuilt."

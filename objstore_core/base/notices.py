@@ -14,6 +14,8 @@ from objstore_core.base.io.files import replace_durably
 START, RECOVERY, KEYS, COPY = "start", "recovery", "keys", "copy"
 # In `run`. It tells the runner that this host refuses requests because its database is outdated.
 OUTDATED_FILE = "outdated"
+# In `run`. It tells the runner that a check has found damage in the database.
+DAMAGE_FILE = "damage"
 # In the home of a copy, with the original's path, until the operator resumes the paused jobs.
 COPY_FILE = "copy-of"
 
@@ -44,6 +46,12 @@ def signal_outdated(home: Path) -> None:
     """Leave `OUTDATED_FILE` for the runner, if this home has one."""
     with suppress(OSError):
         (home / "run" / OUTDATED_FILE).touch()
+
+
+def signal_damage(home: Path) -> None:
+    """Leave `DAMAGE_FILE` for the runner, if this home has one."""
+    with suppress(OSError):
+        (home / "run" / DAMAGE_FILE).touch()
 
 
 def read(home: Path) -> dict[str, Notice]:

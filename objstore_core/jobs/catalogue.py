@@ -125,6 +125,12 @@ SCRUB = Family(
     every_s=3600,
     slice_s=3.0,
 )
+SCRUB_METADATA = Family(
+    name="scrub_metadata",
+    does="Compares the database with the journal when due, and repairs indexes and journal files.",
+    every_s=60,
+    external=True,  # on a large store it runs for hours, and must not keep a process from repair
+)
 ANTI_ENTROPY = Family(
     name="anti_entropy",
     does="Compares each drive's files with the database, and repairs missing shards.",

@@ -8,42 +8,16 @@ from pathlib import Path
 
 import psutil
 
+from objstore_core.base.db.damage import DatabaseDamaged, is_damage
 from objstore_site.system import exit_codes
 
 _FATAL = re.compile(r"\b(FATAL|PANIC): ")
 _EXPLANATION = re.compile(r"\b(DETAIL|HINT): ")
 _PREFIX = re.compile(r"^.*? \[\d+\] ([0-9A-Z]{5} )?")
 _FATAL_SQLSTATE = re.compile(r"\[\d+\] ([0-9A-Z]{5}) (FATAL|PANIC): ")
+_ERROR = re.compile(r"^[^[\n]*\[\d+\] ([0-9A-Z]{5}) (?:ERROR|FATAL|PANIC): +(.*)", re.MULTILINE)
+_MAX_NEW_BYTES = 256 << 10
 LOCK_FILE_EXISTS, _CANNOT_CONNECT_NOW = "F0001", "57P03"
-_CORRUPTED = ("XX001", "XX002")
-# PostgreSQL has no SQLSTATE of its own for the damage below. It uses these, which also stand for a
-# missing library or a bad setting, and libpq passes none on from a failed connection.
-_AMBIGUOUS = ("", "XX000", "58P01", "58030", "55000", "22023", "3D000")
-_UNCODED_DAMAGE = re.compile(
-    "could not locate (a valid|required) checkpoint|could not find the database system"
-    "|incorrect checksum in control file|invalid page in block|page verification failed"
-    "|is not a valid data directory|WAL contains references to invalid pages"
-    "|could not access status of transaction|xlog flush request|contains invalid data"
-    "|contains incorrect checksum|has wrong magic|could not find redo location"
-    "|contains (unexpected zero|corrupted) page"
-    "|initialized with PG_CONTROL_VERSION"  # checked before the control file's checksum
-    r"|could not read (file|block) .*: read (only )?\d+ of"
-    r'|could not open file "(base|global)/[^"]*": No such file|subdirectory "base/\d+" is missing'
-)
-_UNCODED_ENVIRONMENT = re.compile(
-    "Permission denied|No space left|Read-only file|Too many open|quota"
-)
-
-
-class DatabaseDamaged(RuntimeError):
-    """PostgreSQL's files are damaged or incomplete."""
-
-
-def is_damage(sqlstate: str, message: str) -> bool:
-    """Whether an error of PostgreSQL means that its files are damaged or incomplete."""
-    if sqlstate not in _AMBIGUOUS:
-        return sqlstate in _CORRUPTED
-    return bool(_UNCODED_DAMAGE.search(message)) and not _UNCODED_ENVIRONMENT.search(message)
 
 
 def error_for(sqlstate: str, message: str) -> RuntimeError:
@@ -65,6 +39,14 @@ def logged_sqlstate(log: Path | None, offset: int) -> str:
     """The SQLSTATE of the message that `logged_cause` gives; empty if it has none."""
     states = (match[1] for match in _FATAL_SQLSTATE.finditer(_read(log, offset)))
     return next((state for state in states if state != _CANNOT_CONNECT_NOW), "")
+
+
+def new_errors(log: Path, offset: int) -> tuple[list[tuple[str, str]], int]:
+    """The SQLSTATE and text of the last errors after `offset`, and the offset for the next call."""
+    if (size_bytes := log.stat().st_size) == offset:
+        return [], offset
+    start = max(offset if offset < size_bytes else 0, size_bytes - _MAX_NEW_BYTES)
+    return _ERROR.findall(_read(log, start)), size_bytes
 
 
 def logged_cause(log: Path | None, offset: int) -> str:

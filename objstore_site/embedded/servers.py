@@ -9,6 +9,7 @@ from dataclasses import dataclass
 from pathlib import Path
 
 from objstore_core.base.config import Config
+from objstore_core.base.db.damage import DatabaseDamaged
 from objstore_site.embedded import programs
 from objstore_site.embedded.postgres import (
     EmbeddedPostgres,
@@ -21,6 +22,7 @@ from objstore_site.home import ballast, database_path, membership
 from objstore_site.home.directory import Home
 from objstore_site.processes.connections import connections_needed
 from objstore_site.running import Servers
+from objstore_site.system.complaint import RestartNeeded
 from storage_nodes.node import one_drive
 from storage_nodes.node.keyfile import load
 
@@ -110,7 +112,12 @@ class LocalServers:
                 died.append(name)
                 if self.home is not None:
                     ballast.release_if_needed(self.home)
-                server.start()
+                try:
+                    server.start()
+                except DatabaseDamaged as damage:
+                    if server.shared is None:  # a single host's start can rebuild it
+                        raise RestartNeeded from damage
+                    raise
         return died
 
     def stop(self) -> None:

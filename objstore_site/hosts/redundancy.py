@@ -31,7 +31,7 @@ _PROTECT = (
 def check(config: Config) -> Iterator[Finding]:
     """Findings about the journal, stored data and the policies of future writes."""
     if hold := holds.current():
-        yield Finding(hold.problem, hold.fix, "error" if hold.ahead else "warning")
+        yield Finding(hold.problem, hold.fix, "error" if hold.is_critical else "warning")
     has_nodes = exposure.host_count() > 1
     yield from _journal(has_nodes)
     if one_drive.is_marked(config.home) and default_policy.current() == "rep-1":

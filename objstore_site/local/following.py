@@ -69,7 +69,7 @@ class DiskFollower:
         if self.started_outdated and set(present_drives(self._config)) <= {*self._at_start.present}:
             return  # another start would find the same
         if not self._at_start.home.is_cluster_member and self._is_outdated():
-            self._terminal.step("database", "is older than the drives; restarting to recover")
+            self._terminal.step("database", "does not match the drives; restarting to recover")
             raise RestartNeeded
 
     def _is_outdated(self) -> bool:

@@ -31,6 +31,7 @@ from objstore_site.home.drives import (
 )
 from objstore_site.hosts.durability import describe_service
 from objstore_site.local import gateway_wait
+from objstore_site.local.damage_watch import DamageWatch
 from objstore_site.local.following import DiskFollower
 from objstore_site.local.plan import NODES, Plan
 from objstore_site.local.start import Start
@@ -80,6 +81,7 @@ class Runner:
         self._supervisor = Supervisor(config, terminal, is_in_cluster=cluster is not None)
         self.children = self._supervisor.children
         self._follower: DiskFollower | None = None
+        self._damage_watch: DamageWatch | None = None
         self._took_requests = False
         self.wants_restart = False
 
@@ -141,6 +143,7 @@ class Runner:
         assert self.plan is not None
         terminal = self.terminal
         self._follower = DiskFollower(self.config, self.plan, terminal, facts, watcher)
+        self._damage_watch = DamageWatch(self.plan, terminal, facts)
         self._supervisor.launch(self.plan.nodes())
         terminal.step("nodes", f"{self.config.cluster.nodes} started")
         self._took_requests = True
@@ -163,6 +166,8 @@ class Runner:
     def _wait_for_gateway(self, background: list[Child]) -> NotReady | None:
         def meanwhile(waited_s: float) -> None:
             self._open_cell_port()  # the gateway of a cell waits for it
+            assert self._damage_watch is not None
+            self._damage_watch.poll()
             if self.cluster and waited_s > BACKGROUND_AFTER_S:
                 self._launch_background(background)
 
@@ -212,9 +217,11 @@ class Runner:
     def _serve(self) -> None:
         """Until told to stop. If the home's disk fails, a new start looks for another."""
         assert self._follower is not None
+        assert self._damage_watch is not None
         try:
             while not self._supervisor.stop_signals:
                 self._open_cell_port()
+                self._damage_watch.poll()
                 self._follower.refresh()
                 self._follower.recover_if_outdated(self.cluster)
                 self._stop_surplus_nodes()
@@ -243,8 +250,8 @@ class Runner:
         """Doors, then work, the journal, nodes and the servers; a second Ctrl-C kills."""
         if had_children := bool(self.children):
             self.terminal.say("Stopping.")
-        if self._follower is not None:
-            self._follower.cancel()
+        for helper in filter(None, (self._follower, self._damage_watch)):
+            helper.cancel()
         self._supervisor.withdraw_roles()
         for order in sorted({child.stop_order for child in self.children}):
             if order == NODES and self._took_requests and self._supervisor.stop_signals <= 1:

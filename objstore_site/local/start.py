@@ -8,8 +8,8 @@ from typing import TYPE_CHECKING
 
 from objstore_core.base import notices
 from objstore_core.base.config import Config
+from objstore_core.base.db.damage import DatabaseDamaged
 from objstore_core.base.io.files import replace_durably
-from objstore_site.embedded.postgres_failure import DatabaseDamaged
 from objstore_site.embedded.servers import LocalServers
 from objstore_site.home import credentials
 from objstore_site.home.directory import Home
@@ -33,6 +33,7 @@ REPORT_EVERY_S = 10.0
 PREPARATIONS_IN_A_CLUSTER = 10
 # These replace or copy the data directory, so the child runs PostgreSQL itself meanwhile.
 _RECOVERIES = {Step.REBUILD, Step.REPLACE_DAMAGED, Step.REPLACE_LIVE_COPY, Step.MERGE}
+_ACTIVITIES = {Step.CHECK_PAGES: "checking", Step.CHECK_ROWS: "checking"}
 _NO_DRIVE = notices.Notice(
     "None of the store's drives is available, so it serves no requests.",
     "Mount them. If they are lost, run `objstore drive replace DRIVE` for each.",
@@ -161,7 +162,7 @@ class Start:
     def _delegate(self, step: Step, facts: Facts) -> Facts:
         preparation = self._preparation or self._start_child()
         preparation.send(Request(step, facts))
-        activity = "recovering" if step in _RECOVERIES else "migrating"
+        activity = "recovering" if step in _RECOVERIES else _ACTIVITIES.get(step, "migrating")
         answer = preparation.wait(activity, self._supervisor.restart_servers)
         if not isinstance(answer, Failure):
             return answer

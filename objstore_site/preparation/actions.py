@@ -17,7 +17,7 @@ from objstore_core.base.errors import StoreError
 from objstore_site.embedded import postgres_failure
 from objstore_site.home.directory import Home
 from objstore_site.keys.export_format import DerivedKey
-from objstore_site.preparation import drive_records, host
+from objstore_site.preparation import database_checks, drive_records, host
 from objstore_site.preparation.provisioning import Provisioning
 from objstore_site.schema import migrating
 from objstore_site.startup import channel, layouts
@@ -80,6 +80,10 @@ class Actions:
             case Step.MIGRATE:
                 self._hash_ahead(facts)
                 migrating.migrate()
+            case Step.CHECK_PAGES:
+                return database_checks.check_pages(facts, say)
+            case Step.CHECK_ROWS:
+                database_checks.check_rows(facts, say)
             case Step.COMPARE:
                 return facts.with_database(comparison=host.compare(config, facts.present))
             case Step.REBUILD | Step.REPLACE_DAMAGED | Step.REPLACE_LIVE_COPY | Step.MERGE:

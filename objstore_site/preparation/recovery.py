@@ -35,9 +35,11 @@ from objstore_site.schema import migrating
 from objstore_site.startup import database_files, refusals
 from objstore_site.startup.facts import Comparison, Facts, LiveCopy, Server
 from objstore_site.startup.planning import Step, decide
+from storage_nodes.journal.checking.database import require_intact
+from storage_nodes.journal.checking.sources import Directories
 from storage_nodes.journal.files import ENOUGH
 from storage_nodes.journal.rebuild import history
-from storage_nodes.journal.rebuild.directories import open_all
+from storage_nodes.journal.rebuild.directories import open_all, opened
 from storage_nodes.journal.rebuild.rebuilding import rebuild
 from storage_nodes.journal.rebuild.report import Report
 
@@ -102,12 +104,36 @@ class Recovery:
 
     def _replace_damaged(self) -> None:
         damage = self._facts.database.damage
-        if not history.find(open_all(self._drives)[0]):
-            raise ConfigurationError(refusals.of_damage(damage).message)
-        former = database_files.set_aside(self._home, "damaged")
-        self._say(f"The damaged database is kept in {former}. {damage}")
-        with self._database():
-            self._rebuild("The database was damaged.")
+        with opened(self._drives) as directories:
+            can_run = last_changes.salvage(self._home.database, directories)
+        former = None
+        try:
+            if not history.find(open_all(self._drives)[0]):
+                raise ConfigurationError(refusals.of_damage(damage).message)
+            former = database_files.set_aside(self._home, "damaged")
+            self._say(f"The damaged database is kept in {former}. {damage}")
+            with self._database():
+                self._rebuild("The database was damaged.")
+        except Exception as error:
+            if not can_run or self._facts.database.is_rebuilt:
+                raise
+            log.exception("The damaged database could not be replaced")
+            self._keep_damaged(
+                former, error.message if isinstance(error, StoreError) else str(error)
+            )
+
+    def _keep_damaged(self, former: Path | None, reason: str) -> None:
+        """Serve what it still can. Its recorded damage holds collection."""
+        if former is not None:
+            shutil.rmtree(self._home.database)
+            former.rename(self._home.database)
+        notice = notices.Notice(
+            f"The damaged database could not be replaced, and is in use again. {reason}",
+            f"Remove that cause and restart, or move {self._home.database} away before a rebuild.",
+            is_critical=True,
+        )
+        notices.post(self._home.path, notices.RECOVERY, notice)
+        self._facts = self._facts.with_database(damage="", unrepaired=str(notice))
 
     def _rebuild(self, cause: str) -> Report:
         lost: list[str] = []
@@ -127,8 +153,13 @@ class Recovery:
                 f"{cause} It cannot be rebuilt safely. {error.message} The command is `{command}`."
             ) from None
         database_files.mark(self._home, LiveCopy.NO)
+        (self._home.run / notices.DAMAGE_FILE).unlink(missing_ok=True)
         self._facts = self._facts.with_database(
-            exists=True, damage="", live_copy=LiveCopy.NO, comparison=Comparison.MATCHES
+            exists=True,
+            is_rebuilt=True,
+            damage="",
+            live_copy=LiveCopy.NO,
+            comparison=Comparison.MATCHES,
         )
         self._say(
             f"{cause} Rebuilt it from {counted(result.drives_found, 'drive')}, with"
@@ -155,7 +186,10 @@ class Recovery:
             with self._database() as connection, connection.transaction():
                 if not self._is_embedded and connection.execute(_IS_IN_USE).rowcount:
                     raise ConfigurationError("Other processes of the store use the database.")
-                result = procedure.run(connection, open_all(self._drives)[0], plan)
+                directories = open_all(self._drives)[0]
+                if not (self._is_embedded and self._facts.database.has_intact_pages):
+                    require_intact(Directories(directories))
+                result = procedure.run(connection, directories, plan)
                 connection.execute(_AUDIT, ("cluster.reconcile", json.dumps({"gaps": result.gaps})))
         except Exception as error:
             self._release(former, is_verified=True)  # the transaction has changed nothing

@@ -22,7 +22,7 @@ import psycopg
 from objstore_core.base.config import Database
 from objstore_core.base.db import conninfo
 from objstore_core.base.db.conninfo import Connection
-from objstore_core.base.errors import BackupError
+from objstore_core.base.errors import BackupError, ConfigurationError
 from objstore_core.base.io.files import replace_durably
 from objstore_site.embedded.postgres import EmbeddedPostgres
 from objstore_site.home import database_path
@@ -109,6 +109,34 @@ def complete_journal(connection: Connection, directories: Sequence[Directory]) -
     except _NotCopied:
         return False
     return True
+
+
+def salvage(data: Path, directories: Sequence[Directory]) -> bool:
+    """Journal the last changes that a damaged database can still give. Returns whether it runs.
+
+    This does not rely on its own record of the journal, which may be what is damaged.
+    """
+    can_run = False
+    with suppress(_Unusable, psycopg.Error), embedded(data) as connection:
+        can_run = True
+        journal = history.find(directories)
+        if journal is not None and _is_continued_by(journal, connection):
+            number = max(one.name.number for one in (journal.snapshot, *journal.segments)) + 1
+            try:
+                _copy_after(connection, directories, journal, number, journal.last)
+            except _NotCopied as error:
+                raise ConfigurationError(
+                    f"The damaged database has changes that cannot be journaled: {error}."
+                ) from None
+    return can_run
+
+
+def _is_continued_by(journal: history.History, connection: Connection) -> bool:
+    with suppress(psycopg.Error):
+        state = connection.execute(_STATE, [journal.lineage]).fetchone()
+        if state is not None and Place(*state[1:]) == journal.last:
+            return True
+    return bool(connection.execute(_HAS_CHANGE, journal.last).rowcount)
 
 
 def require_clean_stop(data: Path) -> None:

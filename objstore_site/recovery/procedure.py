@@ -7,7 +7,8 @@ begin a new history. A rebuild takes the same steps with an empty database.
 from __future__ import annotations
 
 import subprocess
-from collections.abc import Sequence
+from collections.abc import Iterator, Sequence
+from contextlib import contextmanager
 from dataclasses import dataclass, field
 from urllib.parse import quote
 from uuid import UUID
@@ -16,6 +17,7 @@ from django.db.migrations.loader import MigrationLoader
 
 from objstore_core.base.config import environment
 from objstore_core.base.db.conninfo import Connection
+from objstore_core.base.db.damage import DatabaseDamaged
 from objstore_core.base.errors import ConfigurationError
 from objstore_core.base.isolation import python_command
 from objstore_features.backup import reconcile
@@ -96,6 +98,18 @@ def migrate(connection: Connection) -> None:
     command = [*python_command("objstore_site.manage"), "migrate", "--verbosity=0"]
     if subprocess.run(command, env=environment({"DATABASE_URL": url}), check=False).returncode:
         raise ConfigurationError("The recovered database could not be migrated.")
+
+
+@contextmanager
+def refusing_damage() -> Iterator[None]:
+    """For the check before a merge, which would hide damage instead of repairing it."""
+    try:
+        yield
+    except DatabaseDamaged as damage:
+        raise ConfigurationError(
+            f"The database is damaged, so nothing was merged into it. {damage} Use another backup"
+            " or standby, or run `objstore rebuild` on an empty database."
+        ) from None
 
 
 def is_behind(connection: Connection, directories: Sequence[Directory]) -> bool:

@@ -23,6 +23,7 @@ from objstore_site.home.directory import Home
 from objstore_site.recovery import last_changes, procedure
 from objstore_site.startup import copies
 from objstore_site.system import privileges
+from storage_nodes.journal.checking import pages
 from storage_nodes.journal.rebuild.directories import Directory, open_all
 from storage_nodes.node import keyfile
 
@@ -126,6 +127,8 @@ def restore_into(
             make_way=lambda: _keep_old(result),
         ) as connection:
             say("The database is recovered. Comparing it with the journal, drives and tiers.")
+            with procedure.refusing_damage():
+                pages.verify(connection)
             procedure.migrate(connection)
             result.recovered = procedure.run(connection, directories, plan, dry_run=dry_run)
             result.outcome = result.recovered.outcome

@@ -34,6 +34,8 @@ def merge(survey: Survey, say: Callable[[str], None]) -> None:
     primary = primary_of(survey.roster, survey.reports)
     if primary is None or primary.name != site.name or not holds.refuses_requests():
         return
+    if holds.current().damage:
+        return
     subject = _newer_journals()
     if subject == last.subject:
         _post(site, f"The automatic merge did not succeed; see {site.home.logs}/reconcile.log.")

@@ -1484,6 +1484,7 @@ BEGIN
         SELECT * FROM segment WHERE state = 'writing' AND lease_until < clock_timestamp()
          ORDER BY id LIMIT most FOR UPDATE SKIP LOCKED
     LOOP
+        CONTINUE WHEN NOT segment_is_released(it.id);  -- the row may be an older state of a stored segment
         PERFORM bury(it.id, grace);
         buried := buried + 1;
     END LOOP;
@@ -1506,6 +1507,365 @@ BEGIN
     DELETE FROM segment_shard WHERE segment_id = the_id;
 END
 $$;
+
+-- migration storage_nodes.0004_journal
+-- What the journal must know of zones, nodes, drives and segments, so that bytes are found again.
+-- A segment's row is committed before its first byte, so its entry precedes those of its extents.
+SELECT journaled_table('zone', 'place', 'name');
+SELECT journaled_table('node', 'place', 'name', 'zone_id', 'address', 'socket');
+SELECT journaled_table('drive', 'place', 'uuid', 'node_id', 'path', 'weight', 'state', 'draining');
+SELECT journaled_table(
+    'segment', 'segment', 'storage_policy', 'layout', 'state', 'epoch', 'size', 'drives', 'confirmed',
+    'cell_size');
+
+-- migration storage_nodes.0005_shared_segments
+-- segments_admit: may newly appended bytes be committed? One answer per given id, in its order.
+-- 'open'    bytes appended to a pack segment: it must still be open in the epoch they were written in
+-- 'writing' an upload's own segment: it must still be the writer's, in its epoch
+-- 'shared'  a segment written for several uploads: likewise, or stored since another of them committed
+CREATE OR REPLACE FUNCTION segments_admit(ids uuid[], epochs integer[], kinds text[])
+RETURNS boolean[] LANGUAGE plpgsql AS $$
+DECLARE
+    answer boolean[] := array_fill(false, ARRAY[cardinality(ids)]);
+    it record;
+BEGIN
+    -- Whoever commits first makes a shared segment stored (segments_stored): two who held it FOR SHARE and
+    -- both wanted to would wait for each other.
+    IF 'shared' = ANY (kinds) THEN
+        PERFORM 1 FROM segment s
+          WHERE s.id = ANY (ARRAY(SELECT id FROM unnest(ids, kinds) AS asked (id, kind) WHERE kind = 'shared'))
+          ORDER BY s.id FOR NO KEY UPDATE;
+    END IF;
+    -- What a row that was waited for has become is what FOR SHARE returns.
+    FOR it IN
+        SELECT s.id, s.state, s.epoch FROM segment s WHERE s.id = ANY (ids) ORDER BY s.id FOR SHARE
+    LOOP
+        FOR at IN 1 .. cardinality(ids) LOOP
+            IF ids[at] = it.id THEN
+                answer[at] := it.epoch = epochs[at]
+                    AND (it.state = kinds[at] OR kinds[at] = 'shared' AND it.state IN ('writing', 'stored'));
+            END IF;
+        END LOOP;
+    END LOOP;
+    RETURN answer;
+END
+$$;
+
+-- migration storage_nodes.0006_seal_and_repairs
+-- Who may put bytes into which segment, and what follows when that ends.
+--
+-- Locks: every function here takes its segments in the order of their ids, after keys and buckets.
+-- Whoever adds extents holds the segment FOR SHARE; whoever changes its state holds it FOR UPDATE
+-- or updates the row. All are VOLATILE under READ COMMITTED: a statement after the lock sees what
+-- was committed before the lock was granted.
+--
+-- `(state = ...) IS TRUE` keeps the planner from walking the index of states instead of probing by id.
+
+-- segments_referable: may extents that name these segments be added (Complete, copy)? Given epochs, only
+-- while each has the layout of that epoch: a later one holds what extents named when it was written, and a
+-- caller that does not hold an extent of the segment (copy) cannot know whether its bytes were among that.
+CREATE OR REPLACE FUNCTION segments_referable(ids uuid[], epochs integer[] DEFAULT NULL)
+RETURNS boolean[] LANGUAGE plpgsql AS $$
+DECLARE
+    answer boolean[];
+BEGIN
+    PERFORM 1 FROM segment s WHERE s.id = ANY (ids) ORDER BY s.id FOR SHARE;
+    SELECT array_agg(
+               coalesce(s.state IN ('open', 'sealed', 'stored'), false)
+               AND s.epoch = coalesce(asked.epoch, s.epoch)
+               ORDER BY asked.at)
+      INTO answer
+      FROM unnest(ids, epochs) WITH ORDINALITY AS asked (id, epoch, at)
+      LEFT JOIN LATERAL (SELECT * FROM segment WHERE id = asked.id OFFSET 0) s ON true;
+    RETURN coalesce(answer, '{}');
+END
+$$;
+
+-- segments_stored: the upload that wrote these segments commits; called after segments_admit said
+-- yes, in the same transaction. Coded ones are then stored, staged ones sealed and owed to encode.
+-- Shards that were not durable in time are owed to repair, before everything else.
+CREATE OR REPLACE FUNCTION segments_stored(ids uuid[])
+RETURNS void LANGUAGE plpgsql AS $$
+DECLARE
+    it record;
+BEGIN
+    FOR it IN
+        SELECT s.id, s.layout, s.epoch, s.drives, s.storage_policy
+          FROM segment s WHERE s.id = ANY (ids) AND (s.state = 'writing') IS TRUE
+         ORDER BY s.id FOR NO KEY UPDATE
+    LOOP
+        UPDATE segment SET
+            state = CASE WHEN it.layout = 'coded' THEN 'stored' ELSE 'sealed' END,
+            owner = NULL, lease_until = NULL, sealed_at = now(), changed = now()
+        WHERE id = it.id;
+        PERFORM segment_owe_missing(it.id, it.epoch, it.drives, 0);
+        IF it.layout = 'replicated' AND it.storage_policy LIKE 'ec-%' THEN
+            PERFORM owe('encode', it.id::text);
+        END IF;
+        PERFORM segment_queue_spread(it.id);
+    END LOOP;
+END
+$$;
+
+-- segment_owe_missing: a row for every shard without a drive, and one repair for all of them.
+CREATE OR REPLACE FUNCTION segment_owe_missing(
+    the_id uuid, the_epoch integer, the_drives integer[], the_priority integer
+) RETURNS void LANGUAGE plpgsql AS $$
+BEGIN
+    IF NOT 0 = ANY (the_drives) THEN
+        RETURN;
+    END IF;
+    INSERT INTO segment_shard (segment_id, epoch, index, drive_id, state, noticed)
+    SELECT the_id, the_epoch, drive.at - 1, NULL, 'missing', now()
+      FROM unnest(the_drives) WITH ORDINALITY AS drive (id, at)
+     WHERE drive.id = 0
+        ON CONFLICT DO NOTHING;
+    PERFORM owe('repair', the_id::text, the_priority);
+END
+$$;
+
+-- segment_seal: no commit of new bytes can follow. The owner says what it appended and how much of it
+-- each copy holds; for an expired lease the seal job gives NULL for all three. The segment reaches to
+-- its last committed extent at least: after the flip none can come, but one may have come since the
+-- owner looked.
+-- A segment nobody put anything into is dead at once. A copy that was closed early stays readable as
+-- the prefix it is, and a repair is owed for it; likewise where nobody can say which copies are whole.
+-- True when this call sealed it.
+CREATE OR REPLACE FUNCTION segment_seal(
+    the_id uuid, the_epoch integer, the_owner text, the_size bigint, the_confirmed bigint[]
+) RETURNS boolean LANGUAGE plpgsql AS $$
+DECLARE
+    it segment%ROWTYPE;
+    reached bigint := the_size;
+    missing integer;
+BEGIN
+    UPDATE segment SET
+        state = 'sealed', confirmed = coalesce(the_confirmed, confirmed),
+        owner = NULL, lease_until = NULL, sealed_at = now(), changed = now()
+    WHERE id = the_id AND epoch = the_epoch AND (state = 'open') IS TRUE
+      AND (the_owner IS NULL OR owner = the_owner);
+    IF NOT FOUND THEN
+        RETURN false;
+    END IF;
+    SELECT greatest(reached, max(e."offset" + segment_record_length(e.record_size))) INTO reached
+      FROM extent e WHERE e.segment_id = the_id;
+    UPDATE segment SET
+        size = coalesce(reached, 0),
+        state = CASE WHEN coalesce(reached, 0) = 0 THEN 'dead' ELSE state END
+    WHERE id = the_id RETURNING * INTO it;
+    IF it.state = 'dead' THEN
+        RETURN true;
+    END IF;
+    IF it.storage_policy LIKE 'ec-%' THEN
+        PERFORM owe('encode', it.id::text);
+    END IF;
+    INSERT INTO segment_shard (segment_id, epoch, index, drive_id, state, noticed)
+    SELECT it.id, it.epoch, copy.at - 1, nullif(it.drives[copy.at], 0), 'missing', now()
+      FROM unnest(it.confirmed) WITH ORDINALITY AS copy (length, at)
+     WHERE the_confirmed IS NOT NULL AND copy.length < it.size
+        ON CONFLICT DO NOTHING;
+    GET DIAGNOSTICS missing = ROW_COUNT;
+    IF missing > 0 OR the_confirmed IS NULL THEN
+        PERFORM owe('repair', it.id::text);
+    END IF;
+    PERFORM segment_queue_spread(it.id);
+    RETURN true;
+END
+$$;
+
+-- segment_record_length: bytes of a whole record (docs/formats/pack-segment.md) in the address space.
+CREATE OR REPLACE FUNCTION segment_record_length(payload bigint)
+RETURNS bigint LANGUAGE sql IMMUTABLE STRICT AS $$
+    SELECT 64 + payload + 4 * ((payload + 65535) / 65536)
+$$;
+
+-- segment_noticed: a read met a shard that is gone or does not verify. Nothing is owed for a layout
+-- that has moved on meanwhile, nor for an open segment, whose owner closes its own copies.
+CREATE OR REPLACE FUNCTION segment_noticed(the_id uuid, the_epoch integer, the_index integer, the_state text)
+RETURNS boolean LANGUAGE plpgsql AS $$
+DECLARE
+    on_drive integer;
+BEGIN
+    SELECT s.drives[the_index + 1] INTO on_drive
+      FROM segment s
+     WHERE s.id = the_id AND s.epoch = the_epoch AND s.state IN ('sealed', 'stored') FOR SHARE;
+    IF NOT FOUND THEN
+        RETURN false;
+    END IF;
+    INSERT INTO segment_shard AS known (segment_id, epoch, index, drive_id, state, noticed)
+    VALUES (the_id, the_epoch, the_index, nullif(on_drive, 0), the_state, now())
+        ON CONFLICT (segment_id, epoch, index) DO UPDATE SET state = excluded.state
+        WHERE known.state <> 'moving';
+    PERFORM owe('repair', the_id::text);
+    RETURN true;
+END
+$$;
+-- What the health loop writes down about nodes and drives.
+
+-- node_seen: a node answered; `seen` is its list of drives (node-protocol.md, operation `drives`).
+-- A drive that is back is active again, or draining if it was being emptied; a removed one stays so.
+CREATE OR REPLACE FUNCTION node_seen(the_node uuid, the_host text, seen jsonb) RETURNS void
+LANGUAGE plpgsql AS $$
+BEGIN
+    UPDATE node SET state = CASE WHEN restarting_until > now() THEN 'down' ELSE 'up' END,
+                    host = the_host, last_seen = now()
+     WHERE id = the_node;
+    UPDATE drive d SET
+        node_id = the_node, path = s.path, reason = s.reason, last_seen = now(), gone_since = NULL,
+        size_bytes = s.size, free_bytes = s.free, trash_bytes = coalesce(s.trash, 0), device = s.device,
+        disks = s.disks,
+        state = CASE
+            WHEN s.state = 'fenced' THEN 'fenced'
+            WHEN d.draining THEN 'draining'
+            ELSE 'active'
+        END
+      FROM jsonb_to_recordset(seen) AS s (
+          uuid uuid, path text, state text, reason text, size bigint, free bigint, trash bigint,
+          device bigint, disks text[])
+     WHERE d.uuid = s.uuid AND s.state IN ('serving', 'fenced') AND d.state <> 'removed';
+END
+$$;
+
+-- drives_gone: these drives are not coming back by themselves; their shards are to be put back
+-- elsewhere (owe_repairs). The ids of those that were not known to be gone.
+CREATE OR REPLACE FUNCTION drives_gone(ids integer[], why text) RETURNS SETOF integer
+LANGUAGE plpgsql AS $$
+BEGIN
+    RETURN QUERY
+    UPDATE drive SET state = 'gone', gone_since = now(), reason = why
+     WHERE id = ANY (ids) AND state NOT IN ('gone', 'removed') RETURNING id;
+END
+$$;
+
+-- owe_repairs: owe a repair for those of the next `how_many` segments, by id behind `after`, that name a
+-- drive which is gone or removed; those that can lose least come first in the queue. The last id looked
+-- at, NULL at the end. The caller may start over at any time: owing twice joins the job there is, and one
+-- that waits for a drive, as urgent as now, is left to wait (objstore_core/jobs/queries.py, RELEASE).
+CREATE OR REPLACE FUNCTION owe_repairs(after uuid, how_many integer) RETURNS uuid
+LANGUAGE plpgsql SET enable_seqscan = off SET jit = off AS $$
+DECLARE
+    lost integer[] := ARRAY(SELECT id FROM drive WHERE state IN ('gone', 'removed'));
+    it record;
+    seen uuid;
+BEGIN
+    -- A removed drive keeps its row for ever. Once its shards are repaired, there is no need to walk the table.
+    IF after = '00000000-0000-0000-0000-000000000000' AND NOT EXISTS (
+        SELECT FROM segment WHERE drives && lost AND (state IN ('sealed', 'stored')) IS TRUE
+    ) THEN
+        RETURN NULL;
+    END IF;
+    SELECT page.id INTO seen
+      FROM (SELECT s.id FROM segment s WHERE s.id > after ORDER BY s.id LIMIT how_many) page
+     ORDER BY page.id DESC LIMIT 1;
+    FOR it IN
+        SELECT hit.id, greatest(0, (
+                   SELECT count(*)::integer
+                     FROM unnest(hit.drives) WITH ORDINALITY AS shard (drive_id, at)
+                    WHERE shard.drive_id <> 0 AND shard.drive_id <> ALL (lost)
+                      AND NOT EXISTS (
+                          SELECT FROM segment_shard b
+                           WHERE b.segment_id = hit.id AND b.epoch = hit.epoch
+                             AND b.index = shard.at - 1 AND b.state IN ('missing', 'corrupt'))
+               ) - CASE WHEN hit.layout = 'coded' AND starts_with(hit.storage_policy, 'ec-')
+                   THEN split_part(hit.storage_policy, '-', 2)::integer ELSE 1 END) AS spare
+          FROM segment hit
+         WHERE hit.id > after AND hit.id <= seen
+           AND hit.drives && lost AND hit.state IN ('sealed', 'stored')
+         ORDER BY hit.id
+    LOOP
+        IF NOT EXISTS (
+            SELECT FROM job j
+             WHERE j.family = 'repair' AND j.key = it.id::text AND j.state = 'ready'
+               AND j.priority BETWEEN 100 AND 100 + it.spare
+        ) THEN
+            PERFORM owe('repair', it.id::text, it.spare);
+        END IF;
+    END LOOP;
+    RETURN seen;
+END
+$$;
+-- since: the transaction that replaced the files. They are cleared only when the journal on the drives
+-- tells of it (journal_covers), or an hour later: until then a rebuild would ask for them.
+ALTER TABLE retired_layout ADD COLUMN since xid8 NOT NULL DEFAULT pg_current_xact_id();
+-- retire: these files are readable for `grace`, then collected.
+CREATE OR REPLACE FUNCTION retire(
+    the_id uuid, the_epoch integer, the_drives integer[], the_layout text, grace interval
+) RETURNS void LANGUAGE sql AS $$
+    INSERT INTO retired_layout AS known (segment_id, epoch, drives, layout, not_before)
+    VALUES (the_id, the_epoch, the_drives, the_layout, clock_timestamp() + grace)
+        ON CONFLICT (segment_id, epoch, drives) DO UPDATE
+        SET trashed_at = NULL, not_before = greatest(known.not_before, excluded.not_before),
+            since = excluded.since
+$$;
+
+-- migration storage_nodes.0007_catch_up
+DO $$ BEGIN
+    IF NOT EXISTS (SELECT FROM pg_attribute WHERE attrelid = 'retired_layout'::regclass AND attname = 'claimed_at') THEN
+        ALTER TABLE retired_layout ADD COLUMN claimed_at timestamptz;
+    END IF;
+END $$;
+DO $$ BEGIN
+    IF NOT EXISTS (SELECT FROM pg_attribute WHERE attrelid = 'retired_layout'::regclass AND attname = 'since') THEN
+        ALTER TABLE retired_layout ADD COLUMN since xid8 NOT NULL DEFAULT pg_current_xact_id();
+    END IF;
+END $$;
+DO $$ BEGIN
+    IF NOT EXISTS (SELECT FROM pg_attribute WHERE attrelid = 'segment'::regclass AND attname = 'successor') THEN
+        ALTER TABLE segment ADD COLUMN successor uuid;
+    END IF;
+END $$;
+
+-- migration storage_nodes.0008_default_policy
+CREATE TABLE "default_policy" ("id" smallint NOT NULL PRIMARY KEY, "policy" text NOT NULL, CONSTRAINT "default_policy_one_row" CHECK ("id" = 1));
+
+-- migration storage_nodes.0009_help_texts
+
+-- migration storage_nodes.0010_drive_groups
+ALTER TABLE "drive" ADD COLUMN "group_name" text DEFAULT 'default' NOT NULL;
+
+-- migration storage_nodes.0011_scrub_and_drain
+ALTER TABLE "drive" ADD COLUMN "drained_at" timestamp with time zone NULL;
+ALTER TABLE "drive" ADD COLUMN "trash_bytes" bigint DEFAULT 0 NOT NULL;
+CREATE TABLE "segment_check" ("segment_id" uuid NOT NULL PRIMARY KEY, "epoch" integer NOT NULL, "drives" integer[] NOT NULL, "verified" timestamp with time zone[] NOT NULL, "completed" timestamp with time zone NULL, "inconsistent" boolean NOT NULL);
+
+-- migration storage_nodes.0012_key_fingerprint
+ALTER TABLE "node" ADD COLUMN "key_fingerprint" text DEFAULT '' NOT NULL;
+
+-- migration storage_nodes.0013_default_policy_source
+ALTER TABLE "default_policy" ADD COLUMN "source" text DEFAULT 'automatic' NOT NULL;
+ALTER TABLE "default_policy" ADD COLUMN "first_policy" text DEFAULT '' NOT NULL;
+ALTER TABLE "default_policy" ADD COLUMN "topology" text[] DEFAULT '{}'::text[] NOT NULL;
+
+-- migration storage_nodes.0014_cluster_setting
+CREATE TABLE "cluster_setting" ("key" text NOT NULL PRIMARY KEY, "value" text NOT NULL, "host" text DEFAULT '' NOT NULL, "is_flag" boolean DEFAULT false NOT NULL);
+CREATE INDEX "cluster_setting_key_0adfb309_like" ON "cluster_setting" ("key" text_pattern_ops);
+
+-- migration storage_nodes.0015_node_restarting_until
+ALTER TABLE "node" ADD COLUMN "restarting_until" timestamp with time zone NULL;
+
+-- migration storage_nodes.0016_group_reservation
+CREATE TABLE "group_reservation" ("group_name" text NOT NULL PRIMARY KEY, "tenant_id" uuid NOT NULL);
+CREATE INDEX "group_reservation_group_name_ba91eaad_like" ON "group_reservation" ("group_name" text_pattern_ops);
+CREATE INDEX "group_reservation_tenant_id_6b185b2a" ON "group_reservation" ("tenant_id");
+
+-- migration storage_nodes.0017_database_history
+CREATE TABLE "database_history" ("id" uuid NOT NULL PRIMARY KEY, "number" bigint NOT NULL, "cause" text NOT NULL, "server" text NOT NULL, "is_current" boolean NOT NULL, "position" bigint NOT NULL, "first_change" bigint NOT NULL, "lineage" uuid NULL, "began" timestamp with time zone DEFAULT (STATEMENT_TIMESTAMP()) NOT NULL);
+CREATE TABLE "diverged_row" ("id" bigint NOT NULL PRIMARY KEY GENERATED BY DEFAULT AS IDENTITY, "history" uuid NOT NULL, "table_name" text NOT NULL, "key" jsonb NOT NULL, "operation" text NOT NULL, "digests" jsonb NULL);
+CREATE TABLE "drive_coverage" ("drive_id" integer NOT NULL PRIMARY KEY, "state" text NOT NULL, "history" uuid NULL, "lineage" uuid NULL, "journal_number" bigint NULL);
+
+-- migration storage_nodes.0018_newer_rules
+ALTER TABLE "drive_coverage" ADD COLUMN "has_newer_rules" boolean NULL;
+
+-- migration storage_nodes.0019_compression
+CREATE TABLE "compression" ("id" smallint NOT NULL PRIMARY KEY, "enabled" boolean NOT NULL, CONSTRAINT "compression_one_row" CHECK ("id" = 1));
+ALTER TABLE "segment" ADD COLUMN "stored_size" bigint NULL;
+ALTER TABLE "segment" ADD COLUMN "is_incompressible" boolean DEFAULT false NOT NULL;
+
+-- migration storage_nodes.0020_drive_disks
+ALTER TABLE "drive" ADD COLUMN "disks" text[] NULL;
+
+-- migration storage_nodes.0021_metadata_check
+CREATE TABLE "metadata_check" ("single" boolean DEFAULT true NOT NULL PRIMARY KEY, "checked" timestamp with time zone NULL, "took_s" double precision DEFAULT 0.0 NOT NULL, "compared" timestamp with time zone NULL, "origin" text DEFAULT '' NOT NULL, "damage" text DEFAULT '' NOT NULL, "is_wrong" boolean DEFAULT false NOT NULL, "former_journal" jsonb NULL);
 
 -- migration objects.0001_initial
 CREATE TABLE "usage" ("bucket_id" uuid NOT NULL PRIMARY KEY, "bytes" bigint NOT NULL, "objects" bigint NOT NULL, "versions" bigint NOT NULL, "folded_at" timestamp with time zone DEFAULT (STATEMENT_TIMESTAMP()) NOT NULL);
@@ -1608,8 +1968,12 @@ BEGIN
 END
 $$;
 
+-- The usage must agree, because a rebuild could not bring back lost rows of a deleted bucket.
 CREATE OR REPLACE FUNCTION bucket_is_empty(bucket uuid) RETURNS boolean LANGUAGE sql STABLE AS $$
-    SELECT NOT EXISTS (SELECT FROM version WHERE bucket_id = bucket)
+    SELECT NOT EXISTS (SELECT FROM version WHERE bucket_id = bucket) AND (
+        SELECT coalesce(sum(versions), 0) <= 0
+          FROM (SELECT versions FROM usage WHERE bucket_id = bucket
+                UNION ALL SELECT versions FROM usage_delta WHERE bucket_id = bucket) counted)
 $$;
 
 -- A locked version is not deleted and its lock not weakened. Governance gives way only to a writer who
@@ -3150,7 +3514,7 @@ LANGUAGE sql STABLE SET enable_seqscan = off AS $$
       FROM segment s WHERE s.id > after AND s.state IN ('sealed', 'stored') ORDER BY s.id LIMIT most
 $$;
 
--- bury_unnamed: the segment is dead if no extent names it; true when this call decided so.
+-- bury_unnamed: the segment is dead if all its extents were deleted; true when this call decided so.
 CREATE OR REPLACE FUNCTION bury_unnamed(the_id uuid, grace interval) RETURNS boolean
 LANGUAGE plpgsql SET enable_seqscan = off AS $$
 BEGIN
@@ -3158,8 +3522,7 @@ BEGIN
     IF NOT FOUND THEN
         RETURN false;
     END IF;
-    PERFORM 1 FROM extent WHERE segment_id = the_id LIMIT 1;
-    IF FOUND THEN
+    IF NOT segment_is_released(the_id) THEN
         RETURN false;
     END IF;
     PERFORM bury(the_id, grace);
@@ -3180,7 +3543,7 @@ BEGIN
     PERFORM 1 FROM (
         SELECT "offset" FROM extent WHERE segment_id = the_id EXCEPT SELECT unnest(coded)
     ) AS missed WHERE coded IS NOT NULL LIMIT 1;
-    IF FOUND THEN
+    IF FOUND OR coded IS NOT NULL AND NOT segment_is_accounted(the_id) THEN
         RETURN false;
     END IF;
     RETURN layout_replace(
@@ -3255,7 +3618,7 @@ BEGIN
         ON moved.segment_id = e.segment_id AND moved.at = e."offset"
            AND moved.length >= coalesce(e.record_size, e.length)
      WHERE e.segment_id = ANY (sources) AND moved.at IS NULL;
-    IF missed > 0 THEN
+    IF missed > 0 OR NOT (SELECT bool_and(segment_is_accounted(id)) FROM unnest(sources) id) THEN
         RETURN false;
     END IF;
     -- Before the extents are held: it takes half as long as they do.
@@ -4695,6 +5058,30 @@ CREATE INDEX "object_rename_source_id_adada8c7" ON "object_rename" ("source_id")
 CREATE INDEX "object_rename_marker_id_845ffd1f" ON "object_rename" ("marker_id");
 CREATE INDEX "object_rename_created_4f1aa8c1" ON "object_rename" ("created");
 
+-- migration objects.0015_extent_ledger
+CREATE TABLE segment_account (
+    segment_id uuid PRIMARY KEY,
+    extents bigint NOT NULL,
+    checksum bigint NOT NULL,
+    generation integer NOT NULL
+);
+CREATE TABLE extent_delta (
+    segment_id uuid NOT NULL, extents integer NOT NULL, checksum bigint NOT NULL
+);
+CREATE INDEX extent_delta_segment ON extent_delta (segment_id);
+CREATE OR REPLACE FUNCTION ledger_extents() RETURNS trigger LANGUAGE plpgsql
+    AS 'BEGIN RETURN NULL; END';
+CREATE OR REPLACE FUNCTION ledger_segment() RETURNS trigger LANGUAGE plpgsql
+    AS 'BEGIN RETURN NULL; END';
+CREATE TRIGGER ledger AFTER INSERT OR DELETE ON segment
+    FOR EACH ROW EXECUTE FUNCTION ledger_segment();
+CREATE TRIGGER ledger_insert AFTER INSERT ON extent REFERENCING NEW TABLE AS added
+    FOR EACH STATEMENT EXECUTE FUNCTION ledger_extents();
+CREATE TRIGGER ledger_delete AFTER DELETE ON extent REFERENCING OLD TABLE AS removed
+    FOR EACH STATEMENT EXECUTE FUNCTION ledger_extents();
+CREATE TRIGGER ledger_update AFTER UPDATE OF segment_id, "offset", length ON extent
+    FOR EACH ROW EXECUTE FUNCTION ledger_extents();
+
 -- migration objstore_audit.0001_initial
 CREATE TABLE "audit_trail" ("id" uuid NOT NULL PRIMARY KEY, "source_id" uuid NOT NULL, "name" text NOT NULL, "tenant_id" uuid NOT NULL, "account_id" text NOT NULL, "canonical_id" text NOT NULL, "document" jsonb NOT NULL, "backlog" bigint DEFAULT 0 NOT NULL, "last_error" text DEFAULT '' NOT NULL);
 CREATE TABLE "audit_chain" ("id" uuid NOT NULL PRIMARY KEY, "database_run" text NOT NULL, "length" bigint NOT NULL, "head" text NOT NULL, "delivered" bigint NOT NULL, "delivered_head" text NOT NULL, "unsent" text NOT NULL, "extended" timestamp with time zone DEFAULT (STATEMENT_TIMESTAMP()) NOT NULL, "trail_id" uuid NOT NULL);
@@ -4890,362 +5277,6 @@ ALTER TABLE "replication_link" ADD COLUMN "probed" timestamp with time zone NULL
 CREATE TABLE "django_session" ("session_key" varchar(40) NOT NULL PRIMARY KEY, "session_data" text NOT NULL, "expire_date" timestamp with time zone NOT NULL);
 CREATE INDEX "django_session_session_key_c0390e0f_like" ON "django_session" ("session_key" varchar_pattern_ops);
 CREATE INDEX "django_session_expire_date_a5c62663" ON "django_session" ("expire_date");
-
--- migration storage_nodes.0004_journal
--- What the journal must know of zones, nodes, drives and segments, so that bytes are found again.
--- A segment's row is committed before its first byte, so its entry precedes those of its extents.
-SELECT journaled_table('zone', 'place', 'name');
-SELECT journaled_table('node', 'place', 'name', 'zone_id', 'address', 'socket');
-SELECT journaled_table('drive', 'place', 'uuid', 'node_id', 'path', 'weight', 'state', 'draining');
-SELECT journaled_table(
-    'segment', 'segment', 'storage_policy', 'layout', 'state', 'epoch', 'size', 'drives', 'confirmed',
-    'cell_size');
-
--- migration storage_nodes.0005_shared_segments
--- segments_admit: may newly appended bytes be committed? One answer per given id, in its order.
--- 'open'    bytes appended to a pack segment: it must still be open in the epoch they were written in
--- 'writing' an upload's own segment: it must still be the writer's, in its epoch
--- 'shared'  a segment written for several uploads: likewise, or stored since another of them committed
-CREATE OR REPLACE FUNCTION segments_admit(ids uuid[], epochs integer[], kinds text[])
-RETURNS boolean[] LANGUAGE plpgsql AS $$
-DECLARE
-    answer boolean[] := array_fill(false, ARRAY[cardinality(ids)]);
-    it record;
-BEGIN
-    -- Whoever commits first makes a shared segment stored (segments_stored): two who held it FOR SHARE and
-    -- both wanted to would wait for each other.
-    IF 'shared' = ANY (kinds) THEN
-        PERFORM 1 FROM segment s
-          WHERE s.id = ANY (ARRAY(SELECT id FROM unnest(ids, kinds) AS asked (id, kind) WHERE kind = 'shared'))
-          ORDER BY s.id FOR NO KEY UPDATE;
-    END IF;
-    -- What a row that was waited for has become is what FOR SHARE returns.
-    FOR it IN
-        SELECT s.id, s.state, s.epoch FROM segment s WHERE s.id = ANY (ids) ORDER BY s.id FOR SHARE
-    LOOP
-        FOR at IN 1 .. cardinality(ids) LOOP
-            IF ids[at] = it.id THEN
-                answer[at] := it.epoch = epochs[at]
-                    AND (it.state = kinds[at] OR kinds[at] = 'shared' AND it.state IN ('writing', 'stored'));
-            END IF;
-        END LOOP;
-    END LOOP;
-    RETURN answer;
-END
-$$;
-
--- migration storage_nodes.0006_seal_and_repairs
--- Who may put bytes into which segment, and what follows when that ends.
---
--- Locks: every function here takes its segments in the order of their ids, after keys and buckets.
--- Whoever adds extents holds the segment FOR SHARE; whoever changes its state holds it FOR UPDATE
--- or updates the row. All are VOLATILE under READ COMMITTED: a statement after the lock sees what
--- was committed before the lock was granted.
---
--- `(state = ...) IS TRUE` keeps the planner from walking the index of states instead of probing by id.
-
--- segments_referable: may extents that name these segments be added (Complete, copy)? Given epochs, only
--- while each has the layout of that epoch: a later one holds what extents named when it was written, and a
--- caller that does not hold an extent of the segment (copy) cannot know whether its bytes were among that.
-CREATE OR REPLACE FUNCTION segments_referable(ids uuid[], epochs integer[] DEFAULT NULL)
-RETURNS boolean[] LANGUAGE plpgsql AS $$
-DECLARE
-    answer boolean[];
-BEGIN
-    PERFORM 1 FROM segment s WHERE s.id = ANY (ids) ORDER BY s.id FOR SHARE;
-    SELECT array_agg(
-               coalesce(s.state IN ('open', 'sealed', 'stored'), false)
-               AND s.epoch = coalesce(asked.epoch, s.epoch)
-               ORDER BY asked.at)
-      INTO answer
-      FROM unnest(ids, epochs) WITH ORDINALITY AS asked (id, epoch, at)
-      LEFT JOIN LATERAL (SELECT * FROM segment WHERE id = asked.id OFFSET 0) s ON true;
-    RETURN coalesce(answer, '{}');
-END
-$$;
-
--- segments_stored: the upload that wrote these segments commits; called after segments_admit said
--- yes, in the same transaction. Coded ones are then stored, staged ones sealed and owed to encode.
--- Shards that were not durable in time are owed to repair, before everything else.
-CREATE OR REPLACE FUNCTION segments_stored(ids uuid[])
-RETURNS void LANGUAGE plpgsql AS $$
-DECLARE
-    it record;
-BEGIN
-    FOR it IN
-        SELECT s.id, s.layout, s.epoch, s.drives, s.storage_policy
-          FROM segment s WHERE s.id = ANY (ids) AND (s.state = 'writing') IS TRUE
-         ORDER BY s.id FOR NO KEY UPDATE
-    LOOP
-        UPDATE segment SET
-            state = CASE WHEN it.layout = 'coded' THEN 'stored' ELSE 'sealed' END,
-            owner = NULL, lease_until = NULL, sealed_at = now(), changed = now()
-        WHERE id = it.id;
-        PERFORM segment_owe_missing(it.id, it.epoch, it.drives, 0);
-        IF it.layout = 'replicated' AND it.storage_policy LIKE 'ec-%' THEN
-            PERFORM owe('encode', it.id::text);
-        END IF;
-        PERFORM segment_queue_spread(it.id);
-    END LOOP;
-END
-$$;
-
--- segment_owe_missing: a row for every shard without a drive, and one repair for all of them.
-CREATE OR REPLACE FUNCTION segment_owe_missing(
-    the_id uuid, the_epoch integer, the_drives integer[], the_priority integer
-) RETURNS void LANGUAGE plpgsql AS $$
-BEGIN
-    IF NOT 0 = ANY (the_drives) THEN
-        RETURN;
-    END IF;
-    INSERT INTO segment_shard (segment_id, epoch, index, drive_id, state, noticed)
-    SELECT the_id, the_epoch, drive.at - 1, NULL, 'missing', now()
-      FROM unnest(the_drives) WITH ORDINALITY AS drive (id, at)
-     WHERE drive.id = 0
-        ON CONFLICT DO NOTHING;
-    PERFORM owe('repair', the_id::text, the_priority);
-END
-$$;
-
--- segment_seal: no commit of new bytes can follow. The owner says what it appended and how much of it
--- each copy holds; for an expired lease the seal job gives NULL for all three. The segment reaches to
--- its last committed extent at least: after the flip none can come, but one may have come since the
--- owner looked.
--- A segment nobody put anything into is dead at once. A copy that was closed early stays readable as
--- the prefix it is, and a repair is owed for it; likewise where nobody can say which copies are whole.
--- True when this call sealed it.
-CREATE OR REPLACE FUNCTION segment_seal(
-    the_id uuid, the_epoch integer, the_owner text, the_size bigint, the_confirmed bigint[]
-) RETURNS boolean LANGUAGE plpgsql AS $$
-DECLARE
-    it segment%ROWTYPE;
-    reached bigint := the_size;
-    missing integer;
-BEGIN
-    UPDATE segment SET
-        state = 'sealed', confirmed = coalesce(the_confirmed, confirmed),
-        owner = NULL, lease_until = NULL, sealed_at = now(), changed = now()
-    WHERE id = the_id AND epoch = the_epoch AND (state = 'open') IS TRUE
-      AND (the_owner IS NULL OR owner = the_owner);
-    IF NOT FOUND THEN
-        RETURN false;
-    END IF;
-    SELECT greatest(reached, max(e."offset" + segment_record_length(e.record_size))) INTO reached
-      FROM extent e WHERE e.segment_id = the_id;
-    UPDATE segment SET
-        size = coalesce(reached, 0),
-        state = CASE WHEN coalesce(reached, 0) = 0 THEN 'dead' ELSE state END
-    WHERE id = the_id RETURNING * INTO it;
-    IF it.state = 'dead' THEN
-        RETURN true;
-    END IF;
-    IF it.storage_policy LIKE 'ec-%' THEN
-        PERFORM owe('encode', it.id::text);
-    END IF;
-    INSERT INTO segment_shard (segment_id, epoch, index, drive_id, state, noticed)
-    SELECT it.id, it.epoch, copy.at - 1, nullif(it.drives[copy.at], 0), 'missing', now()
-      FROM unnest(it.confirmed) WITH ORDINALITY AS copy (length, at)
-     WHERE the_confirmed IS NOT NULL AND copy.length < it.size
-        ON CONFLICT DO NOTHING;
-    GET DIAGNOSTICS missing = ROW_COUNT;
-    IF missing > 0 OR the_confirmed IS NULL THEN
-        PERFORM owe('repair', it.id::text);
-    END IF;
-    PERFORM segment_queue_spread(it.id);
-    RETURN true;
-END
-$$;
-
--- segment_record_length: bytes of a whole record (docs/formats/pack-segment.md) in the address space.
-CREATE OR REPLACE FUNCTION segment_record_length(payload bigint)
-RETURNS bigint LANGUAGE sql IMMUTABLE STRICT AS $$
-    SELECT 64 + payload + 4 * ((payload + 65535) / 65536)
-$$;
-
--- segment_noticed: a read met a shard that is gone or does not verify. Nothing is owed for a layout
--- that has moved on meanwhile, nor for an open segment, whose owner closes its own copies.
-CREATE OR REPLACE FUNCTION segment_noticed(the_id uuid, the_epoch integer, the_index integer, the_state text)
-RETURNS boolean LANGUAGE plpgsql AS $$
-DECLARE
-    on_drive integer;
-BEGIN
-    SELECT s.drives[the_index + 1] INTO on_drive
-      FROM segment s
-     WHERE s.id = the_id AND s.epoch = the_epoch AND s.state IN ('sealed', 'stored') FOR SHARE;
-    IF NOT FOUND THEN
-        RETURN false;
-    END IF;
-    INSERT INTO segment_shard AS known (segment_id, epoch, index, drive_id, state, noticed)
-    VALUES (the_id, the_epoch, the_index, nullif(on_drive, 0), the_state, now())
-        ON CONFLICT (segment_id, epoch, index) DO UPDATE SET state = excluded.state
-        WHERE known.state <> 'moving';
-    PERFORM owe('repair', the_id::text);
-    RETURN true;
-END
-$$;
--- What the health loop writes down about nodes and drives.
-
--- node_seen: a node answered; `seen` is its list of drives (node-protocol.md, operation `drives`).
--- A drive that is back is active again, or draining if it was being emptied; a removed one stays so.
-CREATE OR REPLACE FUNCTION node_seen(the_node uuid, the_host text, seen jsonb) RETURNS void
-LANGUAGE plpgsql AS $$
-BEGIN
-    UPDATE node SET state = CASE WHEN restarting_until > now() THEN 'down' ELSE 'up' END,
-                    host = the_host, last_seen = now()
-     WHERE id = the_node;
-    UPDATE drive d SET
-        node_id = the_node, path = s.path, reason = s.reason, last_seen = now(), gone_since = NULL,
-        size_bytes = s.size, free_bytes = s.free, trash_bytes = coalesce(s.trash, 0), device = s.device,
-        disks = s.disks,
-        state = CASE
-            WHEN s.state = 'fenced' THEN 'fenced'
-            WHEN d.draining THEN 'draining'
-            ELSE 'active'
-        END
-      FROM jsonb_to_recordset(seen) AS s (
-          uuid uuid, path text, state text, reason text, size bigint, free bigint, trash bigint,
-          device bigint, disks text[])
-     WHERE d.uuid = s.uuid AND s.state IN ('serving', 'fenced') AND d.state <> 'removed';
-END
-$$;
-
--- drives_gone: these drives are not coming back by themselves; their shards are to be put back
--- elsewhere (owe_repairs). The ids of those that were not known to be gone.
-CREATE OR REPLACE FUNCTION drives_gone(ids integer[], why text) RETURNS SETOF integer
-LANGUAGE plpgsql AS $$
-BEGIN
-    RETURN QUERY
-    UPDATE drive SET state = 'gone', gone_since = now(), reason = why
-     WHERE id = ANY (ids) AND state NOT IN ('gone', 'removed') RETURNING id;
-END
-$$;
-
--- owe_repairs: owe a repair for those of the next `how_many` segments, by id behind `after`, that name a
--- drive which is gone or removed; those that can lose least come first in the queue. The last id looked
--- at, NULL at the end. The caller may start over at any time: owing twice joins the job there is, and one
--- that waits for a drive, as urgent as now, is left to wait (objstore_core/jobs/queries.py, RELEASE).
-CREATE OR REPLACE FUNCTION owe_repairs(after uuid, how_many integer) RETURNS uuid
-LANGUAGE plpgsql SET enable_seqscan = off SET jit = off AS $$
-DECLARE
-    lost integer[] := ARRAY(SELECT id FROM drive WHERE state IN ('gone', 'removed'));
-    it record;
-    seen uuid;
-BEGIN
-    -- A removed drive keeps its row for ever. Once its shards are repaired, there is no need to walk the table.
-    IF after = '00000000-0000-0000-0000-000000000000' AND NOT EXISTS (
-        SELECT FROM segment WHERE drives && lost AND (state IN ('sealed', 'stored')) IS TRUE
-    ) THEN
-        RETURN NULL;
-    END IF;
-    SELECT page.id INTO seen
-      FROM (SELECT s.id FROM segment s WHERE s.id > after ORDER BY s.id LIMIT how_many) page
-     ORDER BY page.id DESC LIMIT 1;
-    FOR it IN
-        SELECT hit.id, greatest(0, (
-                   SELECT count(*)::integer
-                     FROM unnest(hit.drives) WITH ORDINALITY AS shard (drive_id, at)
-                    WHERE shard.drive_id <> 0 AND shard.drive_id <> ALL (lost)
-                      AND NOT EXISTS (
-                          SELECT FROM segment_shard b
-                           WHERE b.segment_id = hit.id AND b.epoch = hit.epoch
-                             AND b.index = shard.at - 1 AND b.state IN ('missing', 'corrupt'))
-               ) - CASE WHEN hit.layout = 'coded' AND starts_with(hit.storage_policy, 'ec-')
-                   THEN split_part(hit.storage_policy, '-', 2)::integer ELSE 1 END) AS spare
-          FROM segment hit
-         WHERE hit.id > after AND hit.id <= seen
-           AND hit.drives && lost AND hit.state IN ('sealed', 'stored')
-         ORDER BY hit.id
-    LOOP
-        IF NOT EXISTS (
-            SELECT FROM job j
-             WHERE j.family = 'repair' AND j.key = it.id::text AND j.state = 'ready'
-               AND j.priority BETWEEN 100 AND 100 + it.spare
-        ) THEN
-            PERFORM owe('repair', it.id::text, it.spare);
-        END IF;
-    END LOOP;
-    RETURN seen;
-END
-$$;
--- since: the transaction that replaced the files. They are cleared only when the journal on the drives
--- tells of it (journal_covers), or an hour later: until then a rebuild would ask for them.
-ALTER TABLE retired_layout ADD COLUMN since xid8 NOT NULL DEFAULT pg_current_xact_id();
--- retire: these files are readable for `grace`, then collected.
-CREATE OR REPLACE FUNCTION retire(
-    the_id uuid, the_epoch integer, the_drives integer[], the_layout text, grace interval
-) RETURNS void LANGUAGE sql AS $$
-    INSERT INTO retired_layout AS known (segment_id, epoch, drives, layout, not_before)
-    VALUES (the_id, the_epoch, the_drives, the_layout, clock_timestamp() + grace)
-        ON CONFLICT (segment_id, epoch, drives) DO UPDATE
-        SET trashed_at = NULL, not_before = greatest(known.not_before, excluded.not_before),
-            since = excluded.since
-$$;
-
--- migration storage_nodes.0007_catch_up
-DO $$ BEGIN
-    IF NOT EXISTS (SELECT FROM pg_attribute WHERE attrelid = 'retired_layout'::regclass AND attname = 'claimed_at') THEN
-        ALTER TABLE retired_layout ADD COLUMN claimed_at timestamptz;
-    END IF;
-END $$;
-DO $$ BEGIN
-    IF NOT EXISTS (SELECT FROM pg_attribute WHERE attrelid = 'retired_layout'::regclass AND attname = 'since') THEN
-        ALTER TABLE retired_layout ADD COLUMN since xid8 NOT NULL DEFAULT pg_current_xact_id();
-    END IF;
-END $$;
-DO $$ BEGIN
-    IF NOT EXISTS (SELECT FROM pg_attribute WHERE attrelid = 'segment'::regclass AND attname = 'successor') THEN
-        ALTER TABLE segment ADD COLUMN successor uuid;
-    END IF;
-END $$;
-
--- migration storage_nodes.0008_default_policy
-CREATE TABLE "default_policy" ("id" smallint NOT NULL PRIMARY KEY, "policy" text NOT NULL, CONSTRAINT "default_policy_one_row" CHECK ("id" = 1));
-
--- migration storage_nodes.0009_help_texts
-
--- migration storage_nodes.0010_drive_groups
-ALTER TABLE "drive" ADD COLUMN "group_name" text DEFAULT 'default' NOT NULL;
-
--- migration storage_nodes.0011_scrub_and_drain
-ALTER TABLE "drive" ADD COLUMN "drained_at" timestamp with time zone NULL;
-ALTER TABLE "drive" ADD COLUMN "trash_bytes" bigint DEFAULT 0 NOT NULL;
-CREATE TABLE "segment_check" ("segment_id" uuid NOT NULL PRIMARY KEY, "epoch" integer NOT NULL, "drives" integer[] NOT NULL, "verified" timestamp with time zone[] NOT NULL, "completed" timestamp with time zone NULL, "inconsistent" boolean NOT NULL);
-
--- migration storage_nodes.0012_key_fingerprint
-ALTER TABLE "node" ADD COLUMN "key_fingerprint" text DEFAULT '' NOT NULL;
-
--- migration storage_nodes.0013_default_policy_source
-ALTER TABLE "default_policy" ADD COLUMN "source" text DEFAULT 'automatic' NOT NULL;
-ALTER TABLE "default_policy" ADD COLUMN "first_policy" text DEFAULT '' NOT NULL;
-ALTER TABLE "default_policy" ADD COLUMN "topology" text[] DEFAULT '{}'::text[] NOT NULL;
-
--- migration storage_nodes.0014_cluster_setting
-CREATE TABLE "cluster_setting" ("key" text NOT NULL PRIMARY KEY, "value" text NOT NULL, "host" text DEFAULT '' NOT NULL, "is_flag" boolean DEFAULT false NOT NULL);
-CREATE INDEX "cluster_setting_key_0adfb309_like" ON "cluster_setting" ("key" text_pattern_ops);
-
--- migration storage_nodes.0015_node_restarting_until
-ALTER TABLE "node" ADD COLUMN "restarting_until" timestamp with time zone NULL;
-
--- migration storage_nodes.0016_group_reservation
-CREATE TABLE "group_reservation" ("group_name" text NOT NULL PRIMARY KEY, "tenant_id" uuid NOT NULL);
-CREATE INDEX "group_reservation_group_name_ba91eaad_like" ON "group_reservation" ("group_name" text_pattern_ops);
-CREATE INDEX "group_reservation_tenant_id_6b185b2a" ON "group_reservation" ("tenant_id");
-
--- migration storage_nodes.0017_database_history
-CREATE TABLE "database_history" ("id" uuid NOT NULL PRIMARY KEY, "number" bigint NOT NULL, "cause" text NOT NULL, "server" text NOT NULL, "is_current" boolean NOT NULL, "position" bigint NOT NULL, "first_change" bigint NOT NULL, "lineage" uuid NULL, "began" timestamp with time zone DEFAULT (STATEMENT_TIMESTAMP()) NOT NULL);
-CREATE TABLE "diverged_row" ("id" bigint NOT NULL PRIMARY KEY GENERATED BY DEFAULT AS IDENTITY, "history" uuid NOT NULL, "table_name" text NOT NULL, "key" jsonb NOT NULL, "operation" text NOT NULL, "digests" jsonb NULL);
-CREATE TABLE "drive_coverage" ("drive_id" integer NOT NULL PRIMARY KEY, "state" text NOT NULL, "history" uuid NULL, "lineage" uuid NULL, "journal_number" bigint NULL);
-
--- migration storage_nodes.0018_newer_rules
-ALTER TABLE "drive_coverage" ADD COLUMN "has_newer_rules" boolean NULL;
-
--- migration storage_nodes.0019_compression
-CREATE TABLE "compression" ("id" smallint NOT NULL PRIMARY KEY, "enabled" boolean NOT NULL, CONSTRAINT "compression_one_row" CHECK ("id" = 1));
-ALTER TABLE "segment" ADD COLUMN "stored_size" bigint NULL;
-ALTER TABLE "segment" ADD COLUMN "is_incompressible" boolean DEFAULT false NOT NULL;
-
--- migration storage_nodes.0020_drive_disks
-ALTER TABLE "drive" ADD COLUMN "disks" text[] NULL;
 
 -- migration tenants.0009_key_names
 ALTER TABLE "access_key" ADD COLUMN "name" text DEFAULT '' NOT NULL;

@@ -4,7 +4,7 @@ from __future__ import annotations
 
 from collections.abc import Callable
 
-from objstore_site.embedded.postgres_failure import DatabaseDamaged
+from objstore_core.base.db.damage import DatabaseDamaged
 from objstore_site.startup.facts import Facts
 from objstore_site.startup.planning import StartPlan, Step, decide
 from objstore_site.system.complaint import Complaint
@@ -23,7 +23,8 @@ def carry_out(facts: Facts, act: Action) -> Facts:
             done.add(step)
         except DatabaseDamaged as error:
             if Step.REPLACE_DAMAGED in {step, *done}:
-                raise Complaint(f"The rebuilt database is damaged too: {error}") from None
+                again = f"The rebuilt database is damaged too: {error}"
+                raise Complaint(facts.database.unrepaired or again) from None
             facts, done = facts.with_database(damage=str(error)), done & _OUTLAST_THE_DATABASE
     return facts
 

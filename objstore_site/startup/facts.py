@@ -141,6 +141,10 @@ class DatabaseFacts:
     live_copy: LiveCopy = LiveCopy.NO
     damage: str = ""
     # The rest is known once the server runs.
+    has_intact_pages: bool = False
+    is_rebuilt: bool = False
+    # Why a damaged database could not be replaced, and so stays in use.
+    unrepaired: str = ""
     comparison: Comparison | None = None
     refuses_requests: bool = False
     other_drives: int = 0
@@ -190,6 +194,14 @@ class Facts:
         """A cluster has its own recovery, and an operator can turn this one off."""
         is_shared = self.home.is_cluster_member or self.has_other_hosts
         return not (is_shared or self.database.serves_outdated)
+
+    @property
+    def can_replace_database(self) -> bool:
+        """Whether this host may set a damaged database aside, and rebuild it."""
+        is_embedded = self.database.server is Server.EMBEDDED
+        # A new store gets its journal only after the start.
+        has_journal = self.has_journal or self.home.is_running
+        return is_embedded and self.recovers_by_itself and has_journal
 
     def with_database(self, **changes: Any) -> Facts:
         """A copy with other values in `database`."""

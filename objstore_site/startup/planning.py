@@ -23,7 +23,9 @@ class Step(Enum):
     JOIN_CLUSTER = "Start this host's share of the cluster's servers, and wait for the primary."
     START_SERVERS = "Start the embedded servers, if any."
     FETCH_KEYS = "Take any keys that the home lacks from the drives, with the store's secret."
+    CHECK_PAGES = "Check the database's pages and commit log, and rebuild any damaged index."
     MIGRATE = "Create or migrate the schema."
+    CHECK_ROWS = "Compare the database's rows with the journal, if it is small."
     COMPARE = "Compare the database with the drives, and plan a rebuild or a merge if needed."
     REBUILD = "Rebuild the missing database from the drives."
     REPLACE_DAMAGED = "Set the damaged database aside, and rebuild it from the drives."
@@ -100,7 +102,9 @@ def _database_steps(facts: Facts) -> Iterator[Step]:
         return
     yield Step.JOIN_CLUSTER if database.server is Server.CLUSTER else Step.START_SERVERS
     yield Step.MIGRATE
-    if not facts.recovers_by_itself:
+    if _needs_check(facts):
+        yield from (Step.CHECK_PAGES, Step.CHECK_ROWS)
+    if database.unrepaired or not facts.recovers_by_itself:
         return
     if database.live_copy is LiveCopy.NEW:
         yield Step.MARK_LIVE_COPY  # starting the server removes the evidence
@@ -108,6 +112,14 @@ def _database_steps(facts: Facts) -> Iterator[Step]:
         if database.comparison is None:
             yield Step.COMPARE
         yield from _recovery_steps(facts)
+
+
+def _needs_check(facts: Facts) -> bool:
+    """A shared database is checked by a job, and a live copy is replaced in any case."""
+    database = facts.database
+    is_shared = facts.home.is_cluster_member or facts.has_other_hosts
+    is_known = database.is_rebuilt or database.unrepaired or database.live_copy is LiveCopy.NEW
+    return database.exists and facts.has_journal and not (is_shared or is_known)
 
 
 def _recovery_steps(facts: Facts) -> Iterator[Step]:

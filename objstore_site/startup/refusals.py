@@ -164,7 +164,7 @@ def _keys(facts: Facts) -> Iterator[Refusal]:
 def _database(facts: Facts) -> Iterator[Refusal]:
     database = facts.database
     is_embedded = database.server is Server.EMBEDDED
-    if database.damage and not (is_embedded and facts.recovers_by_itself and facts.has_journal):
+    if database.damage and not facts.can_replace_database:
         yield of_damage(database.damage)
     if is_embedded and not (database.exists or facts.has_other_hosts):
         yield from _missing_database(facts)

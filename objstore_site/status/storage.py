@@ -82,12 +82,15 @@ def _outages(cluster: dict[str, Any]) -> Iterator[Problem]:
 def _degradation(cluster: dict[str, Any]) -> Iterator[Problem]:
     collection = cluster["collection"]
     hold = Hold(
-        collection["drives_ahead"], collection["drives_unverified"], collection["refuses_requests"]
+        collection["drives_ahead"],
+        collection["drives_unverified"],
+        collection["refuses_requests"],
+        collection.get("damage", ""),
     )
     if hold.refuses_requests:
         yield Problem(State.UNAVAILABLE, hold.problem, hold.fix)
     elif hold:
-        yield Problem(State.DEGRADED if hold.ahead else State.WARNING, hold.problem, hold.fix)
+        yield Problem(State.DEGRADED if hold.is_critical else State.WARNING, hold.problem, hold.fix)
     if count := cluster["segments"]["degraded"]:
         text = f"Shards are missing or damaged in {counted(count, 'segment')}."
         yield Problem(State.DEGRADED, text, "See `objstore jobs list --family repair`.")

@@ -1,4 +1,4 @@
-"""Whether collection is held because drives have, or may have, data that the database lacks."""
+"""Whether collection is held because the database is damaged, or may lack what drives have."""
 
 from __future__ import annotations
 
@@ -22,13 +22,20 @@ class Hold:
     ahead: list[int]
     unverified: list[int]
     refuses_requests: bool = False
+    damage: str = ""
 
     def __bool__(self) -> bool:
-        return bool(self.ahead or self.unverified)
+        return bool(self.is_critical or self.unverified)
+
+    @property
+    def is_critical(self) -> bool:
+        return bool(self.ahead or self.damage)
 
     @property
     def problem(self) -> str:
-        if self.ahead:
+        if self.damage:
+            cause = f"The database is damaged. {self.damage}"
+        elif self.ahead:
             cause = f"The database is older than the data on {_listed(self.ahead)}."
         elif self.unverified:
             cause = f"The last recovery could not see {_listed(self.unverified)}."
@@ -40,6 +47,12 @@ class Hold:
 
     @property
     def fix(self) -> str:
+        if self.damage:
+            return (
+                "The store repairs an embedded database by itself, or logs why it cannot. With your"
+                " own PostgreSQL, switch to a standby, or run `objstore rebuild` on an empty"
+                " database."
+            )
         if self.ahead:
             return "Run `objstore reconcile` to take that data in."
         if self.unverified:
@@ -52,6 +65,7 @@ class Hold:
             "drives_ahead": self.ahead,
             "drives_unverified": self.unverified,
             "refuses_requests": self.refuses_requests,
+            "damage": self.damage,
             "reason": f"{self.problem} {self.fix}".strip(),
         }
 
@@ -60,17 +74,19 @@ def current() -> Hold:
     """The drives in doubt. Removed ones do not count."""
     rows = DriveCoverage.objects.exclude(drive__state=Drive.State.REMOVED).order_by("pk")
     states = list(rows.exclude(state=State.COVERED).values_list("pk", "state"))
+    damage = statements.one("SELECT damage FROM metadata_check") or ""
     return Hold(
         ahead=[drive for drive, state in states if state == State.AHEAD],
         unverified=[drive for drive, state in states if state == State.UNVERIFIED],
-        refuses_requests=bool(states) and refuses_requests(),
+        refuses_requests=bool(states or damage) and refuses_requests(),
+        damage=damage,
     )
 
 
 def refuses_requests() -> bool:
     """Whether drives may have access rules or locks that the database lacks."""
     return not config().database.serve_outdated and bool(
-        statements.one("SELECT history_is_outdated()")
+        statements.one("SELECT history_is_outdated() OR metadata_is_wrong()")
     )
 
 

@@ -51,7 +51,8 @@ IS_DATABASE_FULL = f"""
       FROM database_disk WHERE measured > now() - interval '{DATABASE_DISK_STALE_S} s'
 """
 _REFRESH = f"""
-    SELECT d.*, (SELECT history_is_outdated()), ({IS_DATABASE_FULL}) FROM ({DRIVES}) d ORDER BY 1
+    SELECT d.*, (SELECT history_is_outdated() OR metadata_is_wrong()), ({IS_DATABASE_FULL})
+      FROM ({DRIVES}) d ORDER BY 1
 """
 TAKERS = """
     SELECT count(*) FROM drive d JOIN node n ON n.id = d.node_id

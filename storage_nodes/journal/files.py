@@ -16,7 +16,13 @@ from typing import TypeVar
 from uuid import UUID
 
 from objstore_core.base import clock
-from objstore_core.base.errors import QuorumNotMet, ShardCorrupt, ShardMissing, StoreError
+from objstore_core.base.errors import (
+    BadFormat,
+    QuorumNotMet,
+    ShardCorrupt,
+    ShardMissing,
+    StoreError,
+)
 from objstore_core.base.wording import counted
 from storage_nodes.cluster.fleet import Avoided
 from storage_nodes.cluster.placement import Candidate, place_stably
@@ -175,10 +181,13 @@ async def write(
     return await writing.publish()
 
 
-async def listed(stores: Stores) -> dict[JournalName, set[int]]:
-    """Every journal file of the drives that answer, and where it is."""
+async def listed(stores: Stores, silent: set[int] | None = None) -> dict[JournalName, set[int]]:
+    """Every journal file of the drives that answer, and where it is. `silent` gets the others."""
     found: dict[JournalName, set[int]] = {}
-    for drive, listing in (await _each(list(stores), _names_on(stores), "list")).items():
+    answers = await _each(list(stores), _names_on(stores), "list")
+    if silent is not None:
+        silent.update(stores.keys() - answers.keys())
+    for drive, listing in answers.items():
         for name in listing:
             found.setdefault(name, set()).add(drive)
     return found
@@ -206,7 +215,7 @@ async def trash(stores: Stores, name: JournalName, drives: Iterable[int]) -> Non
 
 
 async def copy(
-    stores: Stores, name: JournalName, held: Iterable[int], target: int
+    stores: Stores, name: JournalName, held: Iterable[int], target: int, *, replace: bool = False
 ) -> tuple[bool, set[int]]:
     """Copy a file to one more drive, from a holder whose copy verifies.
 
@@ -218,8 +227,8 @@ async def copy(
     failures = 0
     for source in sorted(readable, key=lambda drive: (stores[drive].is_silent, drive)):
         try:
-            await _copy(stores[source], stores[target], name)
-        except (ShardCorrupt, ShardMissing):
+            await _copy(stores[source], stores[target], name, replace)
+        except (ShardCorrupt, ShardMissing, BadFormat):
             bad.add(source)
         except TROUBLE as why:
             _say_without(target, name, str(why))
@@ -238,7 +247,7 @@ def _names_on(stores: Stores) -> Callable[[int], Awaitable[list[JournalName]]]:
     return names
 
 
-async def _copy(source: ShardStore, target: ShardStore, name: JournalName) -> None:
+async def _copy(source: ShardStore, target: ShardStore, name: JournalName, replace: bool) -> None:
     reader = await source.open(name)
     try:
         file = await target.create(name, purpose="shard", size_bytes=reader.size)
@@ -252,7 +261,7 @@ async def _copy(source: ShardStore, target: ShardStore, name: JournalName) -> No
                 at += len(piece)
                 synced = at if is_time else synced
             decoder.finish()
-            await file.publish()
+            await file.publish(replace=replace)
         except BaseException:
             with suppress(*TROUBLE):
                 await file.abandon()

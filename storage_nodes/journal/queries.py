@@ -81,7 +81,7 @@ ORDER BY xid, id
 """
 SEQUENCES = """
 SELECT jsonb_build_object(
-    'visible', pg_current_snapshot()::text, 'at', now(),
+    'visible', pg_current_snapshot()::text, 'at', now(), 'only_owned_extents', true,
     'version_seq', (SELECT last_value FROM version_seq),
     'revision_seq', (SELECT last_value FROM revision_seq),
     'change_id_seq', (SELECT last_value FROM change_id_seq),
@@ -118,6 +118,17 @@ DELETE FROM change_default WHERE ctid = ANY (ARRAY(
 """
 # Drives that a recovery could not see may have files above this number.
 UNVERIFIED_AFTER = "SELECT max(journal_number) FROM drive_coverage WHERE state = 'unverified'"
+_KEEP_BASELINE = """
+INSERT INTO metadata_check (former_journal)
+SELECT jsonb_strip_nulls(jsonb_build_object(%(lineage)s::text, journal_baseline()))
+  FROM journal_state WHERE lineage = %(known)s FOR UPDATE
+    ON CONFLICT (single) DO UPDATE SET former_journal = excluded.former_journal
+"""
+# The others belong to unfinished moves from a tier, which are not journaled.
+_OWNED_EXTENTS = """
+SELECT row_to_json(t)::text FROM extent t WHERE version_id IN (SELECT id FROM version)
+UNION ALL SELECT row_to_json(t)::text FROM extent t WHERE part_id IN (SELECT id FROM part)
+"""
 TENDED = "UPDATE journal_state SET tended = now()"
 
 
@@ -180,9 +191,10 @@ def begin_lineage(known: State | None, number: int) -> None:
     if known is not None:
         lineage = feed.next_lineage(known.lineage, known.origin, files_ahead=number - known.number)
     statements.changed(RETIRE_FOREIGN)
-    statements.changed(
-        BEGIN, lineage=lineage, number=number, known=known.lineage if known else UUID(int=0)
-    )
+    lineages = {"lineage": lineage, "known": known.lineage if known else UUID(int=0)}
+    with transaction.atomic():
+        statements.changed(_KEEP_BASELINE, **lineages)
+        statements.changed(BEGIN, number=number, **lineages)
 
 
 def changes(after: Place, most: int, most_bytes: int) -> list[tuple[int, int, str]]:
@@ -256,15 +268,14 @@ class Snapshot:
     """All rows of all tables as of one moment, on a connection of its own."""
 
     def __init__(self) -> None:
-        self._connection = conninfo.connect(
-            config().database, "objstore journal", required=PATIENCE
-        )
-        self._connection.isolation_level = psycopg.IsolationLevel.REPEATABLE_READ
-        self._connection.read_only = True
-        row = self._connection.execute(SEQUENCES).fetchone()
+        self.connection = conninfo.connect(config().database, "objstore journal", required=PATIENCE)
+        self.connection.isolation_level = psycopg.IsolationLevel.REPEATABLE_READ
+        self.connection.read_only = True
+        row = self.connection.execute(SEQUENCES).fetchone()
         assert row is not None
         # What transactions it sees, when it was taken, and how far the sequences had run.
         self.about: str = row[0]
+        self.keys = schema.primary_keys(self.connection)
 
     def rows(self) -> Iterator[Sequence[tuple[str, str]]]:
         """Table and row as JSON, a few thousand at a time."""
@@ -272,13 +283,13 @@ class Snapshot:
             query = sql.SQL("SELECT {}::text FROM {} t ORDER BY {}").format(
                 schema.encoded_row(table),
                 sql.Identifier(table.name),
-                schema.identifiers(schema.primary_key(self._connection, table.name)),
+                schema.identifiers(self.keys[table.name]),
             )
-            with self._connection.cursor(name="snapshot") as cursor:
+            with self.connection.cursor(name="snapshot") as cursor:
                 cursor.itersize = _FETCH
-                cursor.execute(query)
+                cursor.execute(_OWNED_EXTENTS if table.name == "extent" else query)
                 while rows := cursor.fetchmany(_FETCH):
                     yield [(table.name, row[0]) for row in rows]
 
     def close(self) -> None:
-        self._connection.close()
+        self.connection.close()

@@ -21,6 +21,12 @@ LEFT JOIN pg_attrdef d ON d.adrelid = a.attrelid AND d.adnum = a.attnum
 LEFT JOIN pg_constraint k ON k.conrelid = a.attrelid AND k.contype = 'p'
 WHERE a.attrelid = %s::regclass AND a.attnum > 0 AND NOT a.attisdropped ORDER BY a.attnum
 """
+_PRIMARY_KEYS = """
+SELECT c.relname, array_agg(a.attname::text ORDER BY a.attnum)
+FROM pg_constraint k JOIN pg_class c ON c.oid = k.conrelid
+JOIN pg_attribute a ON a.attrelid = c.oid AND a.attnum = ANY (k.conkey)
+WHERE k.contype = 'p' AND pg_table_is_visible(c.oid) GROUP BY 1
+"""
 _FOREIGN_KEYS = """
 SELECT own.attname, NOT own.attnotnull, parent.relname, other.attname
 FROM pg_constraint k
@@ -78,6 +84,11 @@ def columns(connection: Connection, table: str) -> list[Column]:
 def primary_key(connection: Connection, table: str) -> list[str]:
     """The names of the key's columns."""
     return [column.name for column in columns(connection, table) if column.is_key]
+
+
+def primary_keys(connection: Connection) -> dict[str, list[str]]:
+    """The same for all tables at once."""
+    return dict(connection.execute(_PRIMARY_KEYS).fetchall())
 
 
 def foreign_keys(connection: Connection, table: str) -> list[ForeignKey]:

@@ -6,11 +6,14 @@ transaction, so it cannot slip through between two looks.
 
 from __future__ import annotations
 
+import math
 from collections.abc import Sequence
 from typing import Any
 from uuid import UUID
 
 from django.db import connection
+
+from objstore_core.django_helpers import statements
 
 # Segment, epoch, index.
 File = tuple[UUID, int, int]
@@ -29,6 +32,9 @@ INSERT INTO retired_layout (segment_id, epoch, drives, layout, not_before)
 SELECT f.segment, f.epoch,
        only_drive(coalesce(cardinality(s.drives), f.index + 1), f.index, %(drive)s),
        coalesce(s.layout, 'coded'), clock_timestamp() {_ORPHANS}
+    AND (EXISTS (SELECT FROM segment WHERE id = f.segment)
+         OR NOT EXISTS (SELECT FROM segment_account WHERE segment_id = f.segment)
+            AND NOT EXISTS (SELECT FROM extent WHERE segment_id = f.segment))
     ON CONFLICT (segment_id, epoch, drives) DO NOTHING RETURNING segment_id, epoch, drives
 """
 
@@ -45,6 +51,12 @@ def retire(drive: int, files: Sequence[File]) -> int:
     intent.
     """
     return len(_ask(_RETIRE, drive, files))
+
+
+def seconds_since_comparison() -> float:
+    """How long ago the database last matched the journal; infinite if it never has."""
+    age = statements.one("SELECT now() - compared FROM metadata_check WHERE compared <= now()")
+    return math.inf if age is None else float(age.total_seconds())
 
 
 def _ask(statement: str, drive: int, files: Sequence[File]) -> list[Any]:

@@ -78,7 +78,7 @@ $$;
 
 -- may_collect: whether files may be removed from that drive, or with NULL from any drive or tier.
 CREATE OR REPLACE FUNCTION may_collect(the_drive integer DEFAULT NULL) RETURNS boolean LANGUAGE sql AS $$
-    SELECT NOT history_is_in_doubt() AND history_is_compared(the_drive)
+    SELECT NOT history_is_in_doubt() AND NOT metadata_is_damaged() AND history_is_compared(the_drive)
 $$;
 
 -- history_compare: record how the drives' marks compare with this database, and advance its position.
@@ -133,7 +133,7 @@ BEGIN
         'mark', jsonb_build_object('history', current.id, 'position', current.position) || coalesce((
             SELECT jsonb_build_object('lineage', lineage, 'journaled', xid::text::bigint) FROM journal_state
              WHERE snapshot IS NOT NULL AND origin = journal_origin()), '{}'),
-        'may_remove', NOT history_is_in_doubt(),
+        'may_remove', NOT history_is_in_doubt() AND NOT metadata_is_damaged(),
         'covered', ARRAY(SELECT d.uuid FROM drive_coverage c JOIN drive d ON d.id = c.drive_id
                           WHERE c.history = current.id AND c.state = 'covered' AND d.state <> 'removed'),
         'unverified', (SELECT coalesce(jsonb_object_agg(d.uuid, c.journal_number), '{}')

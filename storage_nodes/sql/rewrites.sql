@@ -231,6 +231,7 @@ BEGIN
         SELECT * FROM segment WHERE state = 'writing' AND lease_until < clock_timestamp()
          ORDER BY id LIMIT most FOR UPDATE SKIP LOCKED
     LOOP
+        CONTINUE WHEN NOT segment_is_released(it.id);  -- the row may be an older state of a stored segment
         PERFORM bury(it.id, grace);
         buried := buried + 1;
     END LOOP;

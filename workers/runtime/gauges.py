@@ -73,6 +73,10 @@ NODES = """
 SELECT state, count(*) FROM node n
 WHERE EXISTS (SELECT FROM drive d WHERE d.node_id = n.id AND d.state <> 'removed') GROUP BY state
 """
+_CHECK_AGE = """
+SELECT extract(epoch FROM now() - coalesce(max(checked), pg_postmaster_start_time()))
+  FROM metadata_check
+"""
 ROOM = "SELECT id, size_bytes, free_bytes FROM drive WHERE state <> 'removed'"
 # Replicated policies are never coded, however long they lie.
 ENCODE_LAG = """
@@ -148,6 +152,8 @@ def measure() -> None:
         ("ahead",): len(hold.ahead),
         ("unverified",): len(hold.unverified),
     }
+    metrics.metadata_damaged.set(int(bool(hold.damage)))
+    metrics.metadata_check_age.set(float(statements.one(_CHECK_AGE)))
     metrics.journal_lag.set(feed_status.journal_lag_s())
     blocker, consumers = feed_status.blocker(), feed_status.consumers()
     metrics.feed_blocked.set(blocker.blocked_s if blocker else 0.0)

@@ -8,9 +8,12 @@ from objstore_core.django_helpers import statements
 from objstore_core.jobs.catalogue import ENCODE, FAMILIES, LONGEST_WAIT_S, REPAIR, Family
 from objstore_core.jobs.models import LEASED, READY, Job
 from objstore_core.jobs.step import NotYet, Step
+from workers.runtime import stopping
+from workers.runtime.context import Context
 
 # A longer wait is spent in the queue instead of in a worker.
 _LONGEST_SLEEP_S = 1.0
+_UNTHROTTLED_S, _WORK_SLICE_S = 5.0, 0.1
 
 _BACKLOG = """
 SELECT EXISTS (
@@ -46,3 +49,30 @@ class RateLimit:
         yield step
         if wait_s > _LONGEST_SLEEP_S:
             raise NotYet("rate-limited", after_s=min(wait_s, LONGEST_WAIT_S))
+
+
+class DutyCycle:
+    """Limits work that cannot resume to a share of the time, after its first seconds."""
+
+    def __init__(self, share: float, context: Context) -> None:
+        self._rest_per_s, self._context = 1 / share - 1, context
+        self._began = self._rested = time.monotonic()
+
+    def __call__(self) -> None:
+        """Call it often. It raises when the worker is stopping or has lost its lease."""
+        now = time.monotonic()
+        if now < self._rested + _WORK_SLICE_S:
+            return
+        worked_s = now - max(self._rested, self._began + _UNTHROTTLED_S)
+        until = now + min(worked_s * self._rest_per_s, 30.0)
+        self.check()
+        while (left_s := until - time.monotonic()) > 0:
+            time.sleep(min(left_s, _LONGEST_SLEEP_S))
+            self.check()
+        self._rested = time.monotonic()
+
+    def check(self) -> None:
+        """Raise if the work must end."""
+        self._context.check()
+        if stopping.is_requested():
+            raise NotYet("the worker is stopping", after_s=2.0)

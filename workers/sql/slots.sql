@@ -60,6 +60,9 @@ DECLARE
 BEGIN
     IF the_family = 'identity_sync' THEN
         RETURN EXISTS (SELECT FROM identity_source);
+    ELSIF the_family = 'scrub_metadata' THEN
+        RETURN metadata_check_is_due()
+            OR EXISTS (SELECT FROM job_family WHERE name = the_family AND interval_s IS NOT NULL);
     ELSIF the_family = 'compress' THEN
         IF NOT EXISTS (SELECT FROM compression WHERE enabled) THEN
             RETURN false;

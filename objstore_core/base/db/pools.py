@@ -196,6 +196,13 @@ class Lanes:
             # It takes no writes any more, as some hosters do with a full disk. Nothing has run.
             held.is_broken = True
             raise _ConnectionLost(is_stale=True, is_unsent=True) from why
+        except (psycopg.errors.DataCorrupted, psycopg.errors.IndexCorrupted):
+            held.is_broken = True
+            with suppress(psycopg.Error, TimeoutError):
+                async with asyncio.timeout(_CANCEL_S):
+                    await held.connection.execute("SELECT metadata_suspect()", prepare=False)
+                held.is_broken = False
+            raise
         except TimeoutError as why:
             held.is_broken = True
             # Closing the socket would leave the backend behind if it waits for a standby.

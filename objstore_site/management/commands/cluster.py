@@ -3,6 +3,7 @@
 import socket
 from argparse import BooleanOptionalAction
 from dataclasses import asdict
+from importlib import import_module
 from pathlib import Path
 from typing import Any, cast
 
@@ -105,7 +106,7 @@ class Command(NounCommand):
         verify = self.verb(
             "verify",
             self.verify,
-            "Verify every stored block. Exits with status 3 if verification fails.",
+            "Verify the metadata and every stored block. Exits with status 3 if that fails.",
         )
         verify_command.arguments(verify)
         remote = verify.add_mutually_exclusive_group()
@@ -133,6 +134,22 @@ class Command(NounCommand):
         return service.status(options)
 
     def verify(self, options: Options) -> Answer:
+        """The metadata, unless the options narrow the run, and then the data."""
+        if options["drive"] or options["segment"] or options["tier"]:
+            return self._verify_data(options)
+        # By name: the other commands need none of the workers' modules.
+        checks = import_module("objstore_site.recovery.metadata_verification")
+        metadata = checks.verify(repair=not options["no_repair"])
+        # A damaged database cannot say which files should exist.
+        data: Any = {"whole": False} if options["json"] else "The data was not verified."
+        if not metadata.damaged:
+            data = self._verify_data(options)
+        self._verdict = f"{self._verdict} {metadata.problem}".strip()
+        if options["json"]:
+            return {**data, "whole": not self._verdict, "metadata": asdict(metadata)}
+        return "\n".join([*metadata.lines(), data])
+
+    def _verify_data(self, options: Options) -> Answer:
         """The drives, and then the remote tiers."""
         tiers, is_partial = remote_names(), options["drive"] or options["segment"]
         found: dict[str, Any] = {"whole": True}

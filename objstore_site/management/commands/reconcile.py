@@ -27,6 +27,8 @@ from objstore_site.recovery import lost_database, procedure, report, restore, un
 from objstore_site.recovery.cluster import DAMAGE_FOUND, FromOwnCopy, flush_journal
 from objstore_site.system.complaint import Complaint
 from storage_nodes.cluster import holds
+from storage_nodes.journal.checking.database import require_intact
+from storage_nodes.journal.checking.sources import Directories
 
 _NOTHING_NEWER = "The database has everything that the drives have. Nothing was changed."
 _INCOMPLETE = "The database is reconciled, but not all of its objects were found."
@@ -154,6 +156,8 @@ class Command(StoreCommand):
             result = procedure.Result()
             is_needed = procedure.is_needed(connection, directories, plan)
             if is_needed:
+                with procedure.refusing_damage():
+                    require_intact(Directories(directories))
                 result = procedure.run(connection, directories, plan, dry_run=options["dry_run"])
             if result.outcome:
                 detail = json.dumps({"discard": plan.discards, "gaps": result.gaps})

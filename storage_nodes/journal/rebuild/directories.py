@@ -14,7 +14,7 @@ import os
 from collections import Counter
 from collections.abc import Iterator, Sequence
 from concurrent.futures import ThreadPoolExecutor
-from contextlib import suppress
+from contextlib import contextmanager, suppress
 from dataclasses import dataclass
 from pathlib import Path
 from uuid import UUID
@@ -174,6 +174,16 @@ def open_all(paths: Sequence[Path]) -> tuple[list[Directory], dict[Path, str]]:
         except OSError as why:
             refused[path] = why.strerror or str(why)
     return found, refused
+
+
+@contextmanager
+def opened(paths: Sequence[Path]) -> Iterator[list[Directory]]:
+    """The drives at these paths, unlocked after the block even if a traceback has the list."""
+    found = open_all(paths)[0]
+    try:
+        yield found
+    finally:
+        found.clear()
 
 
 def survey(directories: Sequence[Directory]) -> None:

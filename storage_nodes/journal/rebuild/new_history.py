@@ -126,7 +126,7 @@ def begin_history(
     connection.execute(_LEFT_AHEAD, [[one.drive for one in left_ahead]])
     connection.execute(_RETIRE_DEAD)
     connection.execute("SELECT history_begin(%s)", [cause])
-    connection.execute("DELETE FROM journal_state")
+    connection.execute("DELETE FROM journal_state; DELETE FROM metadata_check")
     connection.execute("SELECT namespace_recovered()")
     connection.execute("SELECT audit_recovered(%s)", [cause])
     connection.execute("SELECT mfa_recovered()")

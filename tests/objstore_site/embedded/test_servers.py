@@ -14,9 +14,9 @@ import psycopg
 import pytest
 import redis
 
+from objstore_core.base.db.damage import DatabaseDamaged
 from objstore_core.base.settings.redis_url import RedisAddress
 from objstore_site.embedded.postgres import EmbeddedPostgres, create_database, is_alive
-from objstore_site.embedded.postgres_failure import DatabaseDamaged
 from objstore_site.embedded.redis import EmbeddedRedis
 from objstore_site.home.directory import Home
 from objstore_site.system import privileges

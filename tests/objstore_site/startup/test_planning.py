@@ -5,7 +5,7 @@ from pathlib import Path
 
 import pytest
 
-from objstore_site.embedded.postgres_failure import DatabaseDamaged
+from objstore_core.base.db.damage import DatabaseDamaged
 from objstore_site.home.location import Location
 from objstore_site.startup import report
 from objstore_site.startup.execution import carry_out
@@ -46,8 +46,8 @@ DRIVES = {
     "new-foreign": {"state": DriveState.OTHER_STORE, "was_used": False},
 }
 ROUTINE = [
-    Step.REPAIR_FILES, Step.START_SERVERS, Step.MIGRATE, Step.COMPARE, Step.REGISTER,
-    Step.MATCH_DRIVES, Step.PROVISION, Step.SAVE, Step.DECLARE,
+    Step.REPAIR_FILES, Step.START_SERVERS, Step.CHECK_PAGES, Step.MIGRATE, Step.CHECK_ROWS,
+    Step.COMPARE, Step.REGISTER, Step.MATCH_DRIVES, Step.PROVISION, Step.SAVE, Step.DECLARE,
 ]  # fmt: skip
 NO_KEYS = {"are_in_home": False}
 KEYS_ON_DRIVES = NO_KEYS | {"are_on_drives": True, "has_secret": True}
@@ -98,6 +98,7 @@ STARTS = {
         store("empty ok", keys=KEYS_ON_DRIVES, **NEW_HOME), "FETCH_KEYS REBUILD REPLACE_DRIVES"),
     "a damaged database": (store(damage="bad"), "REPLACE_DAMAGED"),
     "a damaged copy": (store(damage="bad", live_copy=LiveCopy.NEW), "REPLACE_DAMAGED"),
+    "a damaged one that had to stay": (store(unrepaired="full", comparison=DIFFERS), ""),
     "an outdated database": (store(comparison=DIFFERS), "MERGE"),
     "one that is to be served as it is": (store(comparison=DIFFERS, serves_outdated=True), ""),
     "a live copy": (store(live_copy=LiveCopy.NEW), "MARK_LIVE_COPY REPLACE_LIVE_COPY MERGE"),
@@ -216,7 +217,7 @@ def taken(*, damaged_at=(), comparison=Comparison.MATCHES):
 
 def test_what_a_step_learns_changes_the_rest_of_the_plan():
     assert taken() == ROUTINE
-    assert taken(comparison=DIFFERS) == [*ROUTINE[:4], Step.MERGE, *ROUTINE[4:]]
+    assert taken(comparison=DIFFERS) == [*ROUTINE[:6], Step.MERGE, *ROUTINE[6:]]
 
 
 @pytest.mark.parametrize("step", [Step.START_SERVERS, Step.COMPARE, Step.PROVISION])
@@ -224,10 +225,17 @@ def test_damage_at_any_step_leads_to_a_rebuild_and_a_whole_preparation(step):
     steps = taken(damaged_at=[step])
 
     assert steps[steps.index(step) + 1] is Step.REPLACE_DAMAGED
-    assert steps[-5:] == ROUTINE[4:]
+    assert steps[-5:] == ROUTINE[6:]
 
 
 @pytest.mark.parametrize("again", [Step.REPLACE_DAMAGED, Step.PROVISION])
 def test_a_database_is_replaced_at_most_once(again):
     with pytest.raises(Complaint, match="damaged too"):
         taken(damaged_at=[Step.MIGRATE, again])
+
+
+def test_a_start_checks_only_a_database_that_is_its_own_and_not_new():
+    checked = [store(), store(server=Server.EXTERNAL), store(serves_outdated=True)]
+    others = [store(**CLUSTER), store(is_rebuilt=True), store("new", **NEW_STORE)]
+
+    assert [one for one in checked + others if Step.CHECK_PAGES in decide(one).steps] == checked

@@ -36,13 +36,13 @@ from storage_nodes.formats.shard_name import JournalName, Kind
 from storage_nodes.journal import feed
 from storage_nodes.journal import files as journal_files
 from storage_nodes.journal import queries as rows
-from storage_nodes.journal.files import COPIES, Writing, new_attempt
+from storage_nodes.journal.files import COPIES, new_attempt
 from storage_nodes.journal.format import Encoder, JournalHeader, Place
 from storage_nodes.models import DivergedRow
 from workers.handlers.journaling.journal_copies import Spreader, placements
 from workers.helpers.storage import Storage, run, start, storage
-from workers.runtime import stopping
 from workers.runtime.context import Context
+from workers.runtime.pacing import DutyCycle
 from workers.runtime.registry import handles
 
 Result = TypeVar("Result")
@@ -67,7 +67,7 @@ KEEP_DAYS = 3
 AGAIN_AFTER_S = 2.0
 # It reads the whole database, perhaps in vain again.
 SNAPSHOT_AGAIN_S = 15.0
-_PIECE = 1 << 20
+_SHARE_OF_TIME = 0.25
 
 READ = declare("journal.read", point="C9", doc="changes are read, no file of them is written")
 PUBLISHED = declare(
@@ -103,7 +103,7 @@ def journal(subject: str, cursor: Any, context: Context) -> Iterator[Step]:
     if subject == SNAPSHOT:
         if known.snapshot is None or _snapshot_is_due(known):
             try:
-                done = take_snapshot(known, here, lambda: _check_not_stopping(context))
+                done = take_snapshot(known, here, _pace(known, context))
             except QuorumNotMet as why:
                 raise NotYet(why.message, after_s=SNAPSHOT_AGAIN_S) from why
             yield Step(done=done)
@@ -133,10 +133,11 @@ def _is_spread(here: Storage) -> bool:
     return all(spreader.is_spread(kind, drives) for kind, drives in needed if drives)
 
 
-def _check_not_stopping(context: Context) -> None:
-    context.check()
-    if stopping.is_requested():
-        raise NotYet("the worker is stopping", after_s=AGAIN_AFTER_S)
+def _pace(known: rows.State, context: Context) -> Callable[[], None]:
+    """A snapshot is throttled, unless a rebuild would fail without it."""
+    cycle = DutyCycle(_SHARE_OF_TIME, context)
+    is_urgent = known.snapshot is None or known.file_is_missing or known.schema_changed
+    return cycle.check if is_urgent else cycle
 
 
 def lineage(here: Storage) -> rows.State:
@@ -204,47 +205,16 @@ def encode_next(known: rows.State, here: Storage) -> Batch | None:
 def take_snapshot(known: rows.State, here: Storage, check: Callable[[], None]) -> int:
     """All rows as of now, as one file; changes go on being copied meanwhile. Returns their number.
 
-    `check` is called now and then, and may raise to abandon the snapshot.
+    `check` is called often, and may raise to abandon the snapshot.
     """
     drives = _drives_now(here, "snap")
-    after = rows.take_number(known)
-    if after is None:
-        raise NotYet("another journal job ran concurrently", after_s=AGAIN_AFTER_S)
-    number = known.number + 1
-    header = JournalHeader(
-        kind="snap", cluster=here.cluster, lineage=known.lineage, number=number, after=after
-    )
-    encoder, done = Encoder(header), 0
-    source = rows.Snapshot()
-    writing: Writing | None = None
-    try:
-        name = JournalName(number, new_attempt(), "snap")
-        writing = run(Writing.begin(here.stores, drives, name, here.avoided))
-        first = f'{{"kind":"snapshot","body":{source.about}}}'.encode()
-        pieces, held = [encoder.head(), encoder.entry(0, 0, first)], 0
-        for batch in source.rows():
-            for table, row in batch:
-                done += 1
-                payload = f'{{"kind":"{table}","body":{row}}}'.encode()
-                pieces.append(encoder.entry(0, done, payload))
-                held += len(payload)
-            if held >= _PIECE:
-                run(writing.append([b"".join(pieces)]))
-                pieces, held = [], 0
-                # One unit, however long it takes: only the session that began it sees its moment.
-                check()
-        run(writing.append([b"".join([*pieces, encoder.foot()])]))
-        check()
-        holders = run(writing.publish())
-        writing = None
-    finally:
-        source.close()
-        if writing is not None:
-            run(writing.abandon())
+    # By name: a round that only copies changes needs none of the checks.
+    snapshots = import_module("workers.handlers.journaling.snapshots")
+    written = snapshots.write(known, here, drives, check)
     COMPLETE.hit()
-    journal_placement.add("snap", holders, number)
-    rows.finish_snapshot(known, number, encoder.length)
-    return done
+    journal_placement.add("snap", written.holders, written.number)
+    rows.finish_snapshot(known, written.number, written.size_bytes)
+    return int(written.rows)
 
 
 def _snapshot_is_due(known: rows.State) -> bool:

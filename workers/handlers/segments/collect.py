@@ -38,6 +38,7 @@ from workers.runtime.registry import handles
 DRIVE = "drive:"
 BATCH = 100
 PAGE = 1000
+_DELTAS_PER_STEP = 20_000
 # A round ends after so long, whatever is left: others wait for the worker, and the next comes soon.
 ROUND_S = 10.0
 # Files nobody announced are left alone until they are this old.
@@ -73,6 +74,8 @@ def collect(subject: str, cursor: Any, context: Context) -> Iterator[Step]:
         return
     layouts.pull_back()
     done, seen = 0, cursor or control.last_cursor(COLLECT) or str(UUID(int=0))
+    while rewrite.fold_ledger(_DELTAS_PER_STEP):
+        yield Step(done=done, cursor=seen)
     parts = (_abandoned(), _unnamed(seen), trash_due(here, context), _empty(here))
     is_permitted = holds.may_collect()
     for part in parts if is_permitted else ():
@@ -208,6 +211,8 @@ def _scan(drive: int, cursor: Any, here: Storage) -> Iterator[Step]:
                 )
             strangers = orphans.among(drive, page)
             age_s = ORPHAN_AGE_S + trusted_clock.doubt_s()
+            # Only a comparison with the journal since the file was written rules out a lost row.
+            age_s = max(age_s, orphans.seconds_since_comparison())
             orphans.retire(drive, run(garbage.untouched(store, strangers, age_s)))
             done, after = done + len(page), str(ShardName(*page[-1]))
             yield Step(done=done, cursor=[done, after])

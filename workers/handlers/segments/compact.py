@@ -142,7 +142,7 @@ def _move(
 def _take(segment_id: UUID, gathering: Gathering, here: Storage) -> SegmentRow | None:
     """Gather what is named of one segment; None where it cannot be read whole, or has changed."""
     row = layouts.segment(segment_id)
-    if row is None or row.state not in ("sealed", "stored"):
+    if row is None or row.state not in ("sealed", "stored") or not rewrite.is_accounted(row.id):
         return None
     records, ranges = rewrite.named(row.id).records, rewrite.ranges(row.id)
     bad: dict[int, str] = {}

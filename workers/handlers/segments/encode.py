@@ -67,6 +67,8 @@ def encode(subject: str, cursor: Any, context: Context) -> Iterator[Step]:
     CLAIMED.hit()
     here = storage()
     sources = _with_neighbours(row)
+    if not all(rewrite.is_accounted(one.id) for one in sources):
+        raise NotYet("waiting for a check of the metadata", after_s=COPIES_AFTER_S)
     if len(sources) > 1:
         yield from _gather(sources, wanted, here, context)
     else:

@@ -159,7 +159,10 @@ def test_an_old_file_nobody_names_is_an_orphan(drives):
     drives.everything[4].shards[old] = bytearray(b"old")
     drives.everything[4].ages_s[old] = 86_401.0
     drives.everything[4].shards[ShardName(new_id(), 1, 0)] = bytearray(b"young")
+    perform(collect.collect, "drive:4")
+    assert ask("SELECT count(*) FROM retired_layout") == [(0,)]
 
+    ask("INSERT INTO metadata_check (compared) VALUES (now()) RETURNING 1")
     perform(collect.collect, "drive:4")
     perform(collect.collect)
 

@@ -1,0 +1,1 @@
+"""Checks the database against its own indexes and against the journal."""

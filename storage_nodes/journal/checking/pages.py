@@ -1,0 +1,230 @@
+"""Reads every page of the database, and compares each table with its indexes.
+
+Checksums reveal noise. They do not reveal a page that reads as zeros, a shortened file or an older
+page. Those leave index entries without a row, or rows without an index entry.
+"""
+
+from __future__ import annotations
+
+import struct
+from array import array
+from collections.abc import Callable, Iterator
+from contextlib import contextmanager
+from dataclasses import dataclass
+from typing import Any, TypeVar
+
+import psycopg
+
+from objstore_core.base.db.conninfo import Connection
+from objstore_core.base.db.damage import DatabaseDamaged, is_suspicious
+from storage_nodes.journal.checking import commit_log, extensions
+from storage_nodes.journal.checking.findings import lost_rows
+
+Result = TypeVar("Result")
+
+_PAGES_PER_STEP = 512
+# The start of a page: its LSN, checksum and flags, and the end of its line pointers.
+_HEADER = struct.Struct("=II4xH")
+_HEADER_BYTES, _POINTER_BYTES = 24, 4
+_CONCURRENTLY_FROM_BYTES = 64 << 20
+# Emptying one of these loses only statistics, or what a job works out again.
+_DISPOSABLE = (
+    "job_done", "traffic_sample", "capacity_sample", "failed_request", "access_key_use",
+    "segment_check", "quota_bound",
+)  # fmt: skip
+_TABLES = """
+SELECT c.oid, c.oid::regclass::text, coalesce(pg_partition_root(c.oid), c.oid)::regclass::text,
+       c.relkind = 'S', c.oid < 16384 AND c.relhasindex, coalesce(pg_relation_size(c.oid), 0),
+       pg_relation_size(c.oid, 'vm') > 0,
+       ARRAY(SELECT i.oid::regclass::text FROM pg_index JOIN pg_class i ON i.oid = indexrelid
+              WHERE indrelid = c.oid AND indisvalid AND indisready AND i.relam = 403
+              ORDER BY indpred IS NOT NULL, i.oid)
+  FROM pg_class c
+ WHERE c.relkind IN ('r', 't', 'S') AND c.relpersistence <> 't'
+   AND (%s OR c.relnamespace = current_schema()::regnamespace AND pg_has_role(c.relowner, 'USAGE'))
+ ORDER BY c.oid
+"""
+_PAGE_COUNT = "SELECT pg_relation_size(%s::text::regclass) / current_setting('block_size')::int"
+_HEADERS = f"""
+SELECT string_agg(substr(pg_temp.get_raw_page(%s, n), 1, {_HEADER.size}), '' ORDER BY n),
+       pg_current_wal_insert_lsn() - '0/0'
+  FROM generate_series(%s::bigint, %s::bigint - 1) n
+"""
+# The last row that these index pages point to in each table page. Pivot entries are left out.
+_TARGETS = """
+SELECT place[0]::bigint, max(place[1])::integer FROM (
+    SELECT unnest(coalesce(item.tids, ARRAY[item.htid]))::text::point AS place
+      FROM generate_series(%s::bigint, %s::bigint - 1) n,
+           pg_temp.bt_page_items(pg_temp.get_raw_page(%s, n)) item
+     WHERE item.tids IS NOT NULL OR item.htid = item.ctid) places
+ GROUP BY 1
+"""
+
+
+@dataclass(frozen=True)
+class _Table:
+    """Names are quoted by the server. `root` is the partitioned table, or the name again."""
+
+    oid: int
+    name: str
+    root: str
+    is_sequence: bool
+    is_catalog: bool
+    size_bytes: int
+    has_visibility_map: bool
+    indexes: list[str]
+
+
+def verify(
+    connection: Connection,
+    *,
+    repair: bool = True,
+    max_table_bytes: int | None = None,
+    pace: Callable[[], None] = lambda: None,
+) -> list[str]:
+    """Returns the repairs that it made, and raises `DatabaseDamaged` if those do not suffice.
+
+    The connection's transaction, if any, is committed. Larger tables than the limit are skipped.
+    """
+    with _autocommit(connection):
+        checker = _Checker(connection, repair, pace)
+        for table in _confirmed(checker.tables):
+            if max_table_bytes is None or table.size_bytes <= max_table_bytes:
+                checker.check(table)
+        _confirmed(commit_log.verify, connection)
+        return checker.repairs
+
+
+@contextmanager
+def _autocommit(connection: Connection) -> Iterator[None]:
+    connection.commit()
+    before, connection.autocommit = connection.autocommit, True
+    try:
+        yield
+    finally:
+        if not connection.closed:
+            connection.autocommit = before
+
+
+def _confirmed(check: Callable[..., Result], *arguments: Any) -> Result:
+    """A concurrent vacuum or schema change can fail a check, but only damage does so each time."""
+    for _ in range(3):
+        try:
+            return check(*arguments)
+        except DatabaseDamaged as error:
+            failure = error
+        except psycopg.Error as error:
+            message = error.diag.message_primary or str(error)
+            if not is_suspicious(error.sqlstate or "", message):
+                raise
+            failure = DatabaseDamaged(f"PostgreSQL reports: {message}.")
+    raise failure
+
+
+class _Checker:
+    def __init__(self, connection: Connection, repair: bool, pace: Callable[[], None]) -> None:
+        self._connection, self._may_repair, self._pace = connection, repair, pace
+        self._tools = _confirmed(extensions.load, connection)
+        self.repairs: list[str] = []
+
+    def tables(self) -> list[_Table]:
+        tables = [_Table(*row) for row in self._run(_TABLES, self._tools.reads_pages)]
+        names = {table.name for table in tables}
+        lacks_index = any(table.is_catalog and not table.indexes for table in tables)
+        if lacks_index or (self._tools.reads_pages and not names >= {"pg_class", "pg_index"}):
+            raise DatabaseDamaged("Rows of PostgreSQL's catalog are missing.")
+        return tables
+
+    def check(self, table: _Table) -> None:
+        try:
+            self._check(table)
+        except DatabaseDamaged:
+            if not table.is_catalog and not self._exists(table.name):
+                return  # an expired partition
+            if not (self._may_repair and table.root in _DISPOSABLE):
+                raise
+            _confirmed(self._run, f"TRUNCATE {table.name}")
+            self.repairs.append(f"The table {table.name} was damaged, and has been emptied.")
+
+    def _check(self, table: _Table) -> None:
+        slots = _confirmed(self._read, table)
+        broken = [index for index in table.indexes if not self._is_intact(index)]
+        if len(broken) == len(table.indexes) > 1:
+            raise lost_rows(table.root, "disagrees with all of its indexes")
+        # This comes first, because a reindex removes the evidence.
+        witness = next((index for index in table.indexes if index not in broken), None)
+        if witness and self._tools.reads_pages:
+            for first, end in self._steps(witness, first=1):
+                _confirmed(self._require_rows, table, slots, (first, end, witness))
+        for index in broken:
+            if not self._may_repair:
+                raise DatabaseDamaged(f"The index {index} is damaged.")
+            _confirmed(self._reindex, table, index)
+            self.repairs.append(f"The index {index} was damaged, and has been rebuilt.")
+        if table.has_visibility_map and self._tools.reads_pages:
+            _confirmed(self._check_visibility_map, table)
+
+    def _read(self, table: _Table) -> array[int]:
+        """The number of line pointers in each page, if pages can be inspected."""
+        slots = array("H")
+        if self._tools.reads_pages and table.size_bytes:
+            for first, end in self._steps(table.name):
+                slots.extend(self._slots(table, first, end))
+        if table.is_sequence or not slots:
+            [(count,)] = self._run(f"SELECT count(ctid) FROM ONLY {table.name}")
+            if table.is_sequence and not count:
+                raise DatabaseDamaged(f"The sequence {table.name} has lost its value.")
+        return slots
+
+    def _slots(self, table: _Table, first: int, end: int) -> Iterator[int]:
+        [(headers, wal_end)] = self._run(_HEADERS, table.name, first, end)
+        for high, low, pointers_end in _HEADER.iter_unpack(headers):
+            if high << 32 | low > wal_end:
+                raise DatabaseDamaged(f"The table {table.name} is newer than the write-ahead log.")
+            yield max(0, pointers_end - _HEADER_BYTES) // _POINTER_BYTES
+
+    def _require_rows(self, table: _Table, slots: array[int], step: tuple[int, int, str]) -> None:
+        for page, slot in self._run(_TARGETS, *step):
+            if page < len(slots) and slot <= slots[page]:
+                continue
+            # The row may have been written since the table was read.
+            [(count,)] = self._run(_PAGE_COUNT, table.name)
+            if page >= count or slot > next(self._slots(table, page, page + 1)):
+                raise lost_rows(table.root, f"has lost rows in page {page}")
+
+    def _is_intact(self, index: str) -> bool:
+        try:
+            if function := self._tools.index_check:
+                _confirmed(self._run, f"SELECT {function}(%s::text::regclass, true)", index)
+        except DatabaseDamaged:
+            return not self._exists(index)
+        return True
+
+    def _reindex(self, table: _Table, index: str) -> None:
+        if table.is_catalog or table.size_bytes < _CONCURRENTLY_FROM_BYTES:
+            with self._connection.transaction():
+                # Requests would queue up behind a lock that waits for a long reader.
+                self._connection.execute(f"SET LOCAL lock_timeout = '3s'; REINDEX INDEX {index}")
+        else:
+            self._run(f"DROP INDEX CONCURRENTLY IF EXISTS {index}_ccnew")  # an interrupted attempt
+            self._run(f"REINDEX INDEX CONCURRENTLY {index}")
+
+    def _check_visibility_map(self, table: _Table) -> None:
+        """An outdated map would let index-only scans return deleted rows."""
+        wrong = self._run("SELECT pg_temp.pg_check_visible(%s::oid) LIMIT 1", table.oid)
+        if wrong and self._may_repair:
+            self._run(f"VACUUM (DISABLE_PAGE_SKIPPING, SKIP_LOCKED) {table.name}")
+
+    def _steps(self, relation: str, first: int = 0) -> Iterator[tuple[int, int]]:
+        [(count,)] = _confirmed(self._run, _PAGE_COUNT, relation)
+        for start in range(first, count, _PAGES_PER_STEP):
+            yield start, min(start + _PAGES_PER_STEP, count)
+
+    def _exists(self, relation: str) -> bool:
+        query = "SELECT 1 FROM pg_class WHERE oid::regclass::text = %s"
+        return bool(_confirmed(self._run, query, relation))
+
+    def _run(self, statement: str, *parameters: object) -> list[tuple[Any, ...]]:
+        self._pace()
+        cursor = self._connection.execute(statement, parameters or None)
+        return cursor.fetchall() if cursor.rownumber is not None else []

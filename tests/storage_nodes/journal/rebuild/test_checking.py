@@ -1,0 +1,144 @@
+"""The database is compared with the journal, and each is renewed only from an intact other."""
+
+from contextlib import contextmanager
+
+import pytest
+
+from objects.maintenance import rewrite
+from objstore_core.base.db.damage import DatabaseDamaged, WrongAnswers
+from objstore_core.django_helpers import statements
+from objstore_core.jobs.step import NotYet
+from storage_nodes.cluster import holds
+from storage_nodes.journal import queries
+from storage_nodes.journal.checking import pages, scratch
+from tests.support.journals import copy_changes
+from tests.support.rebuilding import take_snapshot
+from workers.handlers.integrity.scrub_metadata import scrub
+
+
+@pytest.fixture(autouse=True)
+def without_pages(monkeypatch):
+    monkeypatch.setattr(pages, "verify", lambda *_, **__: [])
+
+
+def silently(statement):
+    """Change rows as damage does, without any trigger."""
+    statements.changed(
+        f"SET session_replication_role = replica; {statement}; RESET session_replication_role"
+    )
+
+
+@contextmanager
+def damaged(table, statement):
+    silently(f"CREATE TEMP TABLE intact AS TABLE {table}; {statement}")
+    yield
+    silently(f"DELETE FROM {table}; INSERT INTO {table} TABLE intact; DROP TABLE intact")
+
+
+@pytest.fixture
+def space(source):
+    space = source.bucket("Enabled")
+    for key in ("a", "a", "b"):
+        source.do(space, "put", key, b"data")
+    copy_changes()
+    return space
+
+
+def test_an_intact_database_passes_also_when_the_changes_exceed_memory(source, monkeypatch):
+    monkeypatch.setattr(scratch, "MEMORY_BYTES", 5000)
+    source.story(7, "", "Enabled", "Suspended")
+    source.do(source.bucket(""), "put", "not journaled yet", b"data")
+
+    outcome = scrub()
+
+    assert (outcome.repairs, outcome.journal_problem) == ([], "")
+
+
+def test_each_difference_holds_collection_until_it_is_repaired(space):
+    for table, statement, is_wrong in (
+        ("version", "DELETE FROM version WHERE key = 'b'", True),
+        ("version", "UPDATE version SET acl = 'public-read'", True),
+        ("version", "UPDATE version SET is_latest = false", True),
+        ("extent", "UPDATE extent SET skip = 1, length = 1", False),
+        ("segment", "DELETE FROM segment", False),
+        ("access_key", "UPDATE access_key SET enabled = NOT enabled", True),
+        ("access_key", "UPDATE access_key SET id = reverse(id)", True),
+    ):
+        with damaged(table, statement):
+            with pytest.raises(DatabaseDamaged, match=f"table {table} "):
+                scrub()
+            assert (holds.may_collect(), holds.refuses_requests()) == (False, is_wrong)
+            assert table in holds.current().problem
+        scrub()
+        assert holds.may_collect()
+
+
+@pytest.mark.parametrize("is_new_lineage", [False, True])
+def test_a_snapshot_of_a_damaged_database_is_not_published(source, space, is_new_lineage):
+    before = source.journal("snap")
+    silently("DELETE FROM version WHERE key = 'b'")
+    if is_new_lineage:
+        queries.begin_lineage(queries.state(0), 1000)
+
+    with pytest.raises(NotYet, match="1 row fewer"):
+        take_snapshot()
+
+    assert source.journal("snap") == before
+    assert statements.one("SELECT count(*) FROM job WHERE family = 'scrub_metadata'") == 1
+
+
+def copies_of(source, name):
+    return [one.shards[name] for one in source.storage.everything.values() if name in one.shards]
+
+
+def test_a_bad_copy_of_the_journal_is_renewed_from_a_good_one(source, space):
+    names = [source.journal()[-1], source.journal("snap")[-1]]
+    for name in names:
+        copies_of(source, name)[0][:200] = bytes(200)
+
+    assert len(scrub().repairs) == 2
+
+    assert [len({*map(bytes, copies_of(source, name))}) for name in names] == [1, 1]
+
+
+def test_without_a_good_copy_the_database_gives_a_new_snapshot(source, space):
+    for copy in copies_of(source, source.journal()[-1]):
+        copy[200] ^= 1
+    with damaged("extent", "DELETE FROM extent"), pytest.raises(DatabaseDamaged):
+        scrub()
+
+    assert scrub().journal_problem
+    copy_changes("snapshot")
+
+    assert source.rebuild().rows["version"] == 3
+
+
+def test_versions_that_the_journal_missed_are_journaled_and_not_dropped(source, space):
+    source.do(space, "put", "missed", b"data")
+    statements.changed("DELETE FROM change WHERE key = 'missed'")
+
+    assert "lacks" in scrub().journal_problem
+    copy_changes("snapshot")
+
+    assert source.rebuild().rows["version"] == 4
+
+
+def test_the_ledger_the_usage_and_the_sequences_are_corrected(space):
+    segment = statements.one("SELECT segment_id FROM extent")
+    silently("TRUNCATE segment_account, extent_delta, usage_delta; SELECT setval('version_seq', 1)")
+    assert not rewrite.is_accounted(segment)
+
+    scrub()
+
+    assert rewrite.is_accounted(segment)
+    assert statements.one("SELECT sum(versions) FROM usage_delta") == 3
+    assert statements.one("SELECT nextval('version_seq') > -min(rank) FROM version")
+
+
+def test_a_bucket_whose_rows_are_lost_does_not_count_as_empty(space):
+    silently("DELETE FROM version")
+
+    assert not statements.one("SELECT bucket_is_empty(id) FROM bucket")
+    with pytest.raises(WrongAnswers):
+        scrub(repair=False)
+    assert not holds.current()

@@ -1,0 +1,58 @@
+"""Checks the database and the journal's files, and makes the repairs that need no restart."""
+
+from __future__ import annotations
+
+from collections.abc import Iterator
+from typing import Any
+
+from objstore_core.base.db.damage import DatabaseDamaged
+from objstore_core.django_helpers import statements
+from objstore_core.jobs.catalogue import JOURNAL, SCRUB_METADATA
+from objstore_core.jobs.enqueue import enqueue
+from objstore_core.jobs.step import GiveUp, NotYet, Step
+from storage_nodes.journal.checking import copies, database
+from storage_nodes.journal.checking.findings import JournalUnreachable
+from storage_nodes.journal.checking.sources import Nodes
+from workers.helpers.storage import storage
+from workers.runtime.context import Context
+from workers.runtime.pacing import DutyCycle
+from workers.runtime.registry import handles
+
+_SHARE_OF_TIME = 0.25
+_AGAIN_AFTER_S = 60.0
+
+
+@handles(SCRUB_METADATA)
+def scrub_metadata(subject: str, cursor: Any, context: Context) -> Iterator[Step]:
+    """One whole check. It cannot resume, because it needs one view of the database."""
+    try:
+        scrub(DutyCycle(_SHARE_OF_TIME, context))
+    except JournalUnreachable as error:
+        raise NotYet(str(error), after_s=_AGAIN_AFTER_S) from error
+    except DatabaseDamaged as error:
+        if context.detail.get("full"):  # a failed slot would keep the later ones from running
+            raise GiveUp(f"The database is damaged. {error}") from error
+    yield Step(done=1, total=1)
+
+
+def scrub(pace: database.Pace = lambda: None, *, repair: bool = True) -> database.Outcome:
+    """Raises `DatabaseDamaged` or `JournalUnreachable`."""
+    source = Nodes(storage().stores)
+    outcome = database.check(source, pace=pace, repair=repair)
+    first = statements.one("SELECT snapshot FROM journal_state")
+    renewed = []
+    for name, bad, good in copies.bad_copies(source, first, pace) if first else ():
+        for drive in sorted(bad):
+            text = f"The journal file {name} on drive {drive}"
+            if repair and copies.renew(source.stores, name, good, drive):
+                renewed.append(f"{text} was damaged, and has been copied again.")
+            else:
+                outcome.journal_problem = f"{text} is damaged."
+    if repair:
+        with database.connect() as writer:
+            database.report_repairs(writer, renewed)
+            if outcome.journal_problem and outcome.has_snapshot:
+                database.renew_journal(writer)
+        enqueue(JOURNAL, "tend")  # replaces the copies that are missing
+    outcome.repairs += renewed
+    return outcome
