@@ -180,6 +180,7 @@ EXEMPT = {
     "django_migrations": "Created by migrate.",
     "diverged_row": "Useful only together with the table `change`.",
     "drive_coverage": "Every recovery compares the drives again.",
+    "ended_session": "A rebuild ends all sessions.",
     "event_delivery": "Would triple the journal's traffic; event_saved has those that linger.",
     "event_subscription": "Copied again from the buckets' rules.",
     "django_session": "Users log in again.",

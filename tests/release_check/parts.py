@@ -9,6 +9,7 @@ from collections.abc import Iterable, Iterator, Mapping
 from dataclasses import dataclass
 from pathlib import Path
 
+from tests.damage import plan as damage_plan
 from tests.support.repository import REPOSITORY
 
 CELLS = "objstore_features/namespace/cells"
@@ -57,6 +58,10 @@ def all_parts() -> list[Part]:
         Part("lint-types-docs", ["make", "lint", "types", "docs"], runs_pytest=False),
         *pytest_parts(),
         *chaos_parts(_chaos_cases()),
+        *(
+            Part(f"damage-{name}", ["make", "damage-sweep", f"ARGS=--part {name}"], False)
+            for name in damage_plan.PARTS
+        ),
     ]
 
 

@@ -81,7 +81,7 @@ def check(
         snapshot = stack.enter_context(closing(CheckedSnapshot(source, pace)))
         for _ in snapshot.rows():
             pass
-        derived.require_latest(snapshot.view)
+        derived.require_unjournaled(snapshot.view)
         if isinstance(snapshot.journal_problem, JournalUnreachable):
             raise snapshot.journal_problem
         if snapshot.journal_problem:
@@ -93,6 +93,7 @@ def check(
             snapshot.settle(writer)
             outcome.repairs += derived.correct_usage(snapshot.view, writer)
             derived.correct_sequences(writer, snapshot.sequences)
+            writer.execute("DELETE FROM ended_session WHERE expires_at < trusted_time(now())")
             writer.execute(_PASSED, {"took_s": time.monotonic() - began})
             if outcome.journal_problem and outcome.has_snapshot:
                 renew_journal(writer)

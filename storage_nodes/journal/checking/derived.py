@@ -9,6 +9,7 @@ from __future__ import annotations
 from collections.abc import Iterator, Mapping
 
 from objstore_core.base.db.conninfo import Connection
+from objstore_core.base.db.damage import WrongAnswers
 from storage_nodes.journal.checking.findings import lost_rows
 
 _WRONG_ACCOUNTS = """
@@ -59,8 +60,10 @@ def require_ledger(view: Connection) -> None:
         raise lost_rows("extent", "lacks rows whose deletion was not recorded")
 
 
-def require_latest(view: Connection) -> None:
-    """The journal does not say which version is current, because that follows from the ranks."""
+def require_unjournaled(view: Connection) -> None:
+    """The journal says neither which version is current, nor which sessions were ended."""
+    if view.execute("SELECT WHERE has_revived_session()").rowcount:
+        raise WrongAnswers("A session that was ended is back.")
     if view.execute(_WRONG_LATEST).rowcount:
         raise lost_rows("version", "has the wrong current version for a key")
 

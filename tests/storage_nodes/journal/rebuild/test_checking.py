@@ -142,3 +142,12 @@ def test_a_bucket_whose_rows_are_lost_does_not_count_as_empty(space):
     with pytest.raises(WrongAnswers):
         scrub(repair=False)
     assert not holds.current()
+
+
+def test_a_session_that_returns_after_its_end_is_damage(source):
+    insert = "INSERT INTO django_session VALUES ('key', '', now() + interval '1 day')"
+    statements.changed(f"{insert}; DELETE FROM django_session")
+    silently(insert)
+
+    with pytest.raises(WrongAnswers, match="session"):
+        scrub()
