@@ -5322,3 +5322,12 @@ CREATE INDEX "ssh_key_user_id_a45dd129" ON "ssh_key" ("user_id");
 
 -- migration tenants.0014_identity_claims
 ALTER TABLE "identity_account" ADD COLUMN "claims" jsonb DEFAULT '{}'::jsonb NOT NULL;
+
+-- migration tenants.0015_ended_session
+CREATE TABLE ended_session (digest text PRIMARY KEY, expires_at timestamptz NOT NULL);
+CREATE OR REPLACE FUNCTION record_session_end() RETURNS trigger LANGUAGE plpgsql
+    AS 'BEGIN RETURN NULL; END';
+CREATE TRIGGER record_end AFTER INSERT OR DELETE ON iam_session
+    FOR EACH ROW EXECUTE FUNCTION record_session_end('id', 'expires_at');
+CREATE TRIGGER record_end AFTER DELETE ON django_session
+    FOR EACH ROW EXECUTE FUNCTION record_session_end('session_key', 'expire_date');

@@ -23,7 +23,7 @@ def apply(fault, file, chance, *, older=None, image=None):
         hit = range(start or len(content) // 2, len(content))
         os.truncate(file, hit.start)
     elif fault == "older":
-        hit = range(len(os.path.commonprefix([older, content])), len(content))
+        hit = range(len(older) if content.startswith(older) else 0, len(content))
         file.write_bytes(older)
     elif fault == "eio":
         _make_unreadable(file, hit, image)
