@@ -1,6 +1,7 @@
 """Runs parts of the damage sweep. It needs root, btrfs-progs and a mount namespace of its own."""
 
 import argparse
+import gc
 import os
 import re
 import shutil
@@ -11,13 +12,14 @@ import tempfile
 import time
 import traceback
 from collections import Counter
-from contextlib import contextmanager
+from contextlib import ExitStack, contextmanager
 from pathlib import Path
 
-from tests.damage import plan
+from tests.damage import plan, spare_database
 from tests.damage.faults import NAMES
 from tests.damage.subject import Cell, Subject
 from tests.support.accident_host import shell
+from tests.support.local_store import wait_for
 
 
 class Images:
@@ -64,14 +66,18 @@ def _mounted(subject):
         yield
     finally:
         subject.store.discard()
-        while subprocess.run(["umount", "--quiet", subject.root], check=False).returncode:
-            time.sleep(0.2)
+        gc.collect()  # a rebuild's directories hold their drives open
+        unmount = ["umount", "--quiet", subject.root]
+        wait_for(lambda: not subprocess.run(unmount, check=False).returncode, "the unmount")
 
 
-def run(cell, images, options):
+def run(cell, images, spare_url, options):
     with images.fresh(cell.disks, cell.is_compressed) as subject:
         try:
-            if outcome := subject.try_cell(cell, options.seed):
+            outcome = subject.try_cell(cell, options.seed)
+            if outcome and "postgresql" in subject.file.parts:
+                spare_database.check_rebuild(subject.store, spare_url)
+            elif outcome:
                 subject.lose_database()
         except Exception:
             kept = options.logs / re.sub(r"\W+", "-", str(cell))
@@ -98,15 +104,16 @@ def main():
     parser.add_argument("--seed", type=int, default=0, help="chooses the files and the sectors")
     parser.add_argument("--logs", type=Path, default=Path("build/damage"), help="for failed cells")
     options, outcomes = parser.parse_args(), Counter()
-    with tempfile.TemporaryDirectory(prefix="sweep-") as work:
+    with tempfile.TemporaryDirectory(prefix="sweep-") as work, ExitStack() as stack:
         Path(work).chmod(0o755)
+        spare_url = stack.enter_context(spare_database.running(Path(work)))
         images = Images(Path(work))
         cells = options.cell or [
             cell for part in options.part for cell in plan.cells(part, images.possible)
         ]
         cells = [cell for cell in cells if re.search(options.match, str(cell))]
         for number, cell in enumerate(cells, 1):
-            began, outcome = time.monotonic(), run(cell, images, options)
+            began, outcome = time.monotonic(), run(cell, images, spare_url, options)
             outcomes[outcome] += 1
             took_s = time.monotonic() - began
             print(f"{number}/{len(cells)} {cell}: {outcome} ({took_s:.0f} s)", flush=True)

@@ -1,7 +1,7 @@
 """Groups the files of a real store by kind, and fails on a file of no known kind."""
 
 import re
-from collections import defaultdict
+from collections import Counter, defaultdict
 
 DRIVE = r"(?:objstore-drive|drives/node-\d+/drive-\d+)"
 # The first pattern that matches the end of a path gives its kind.
@@ -61,6 +61,8 @@ def ask_database(store):
             name = "(toast)"
         elif kind == "S":
             group, name = "sequence", "(serial)" if name.endswith("_id_seq") else name
+        elif kind == "i":
+            name = f"{table}/{name}"
         known[path] = f"{group}:{name}"
     return known
 
@@ -72,6 +74,15 @@ def walk(root, known):
         found[kind_of(str(file.relative_to(root)), known)].append(file.relative_to(root))
     assert None not in found, f"The sweep does not know these files: {found[None]}"
     return dict(found)
+
+
+def index_rounds(files):
+    """Indexes are repaired one by one, so one cell takes an index of each table."""
+    rounds, taken = defaultdict(list), Counter()
+    for kind in sorted(one for one in files if one.startswith("index:")):
+        taken[table := kind.partition("/")[0]] += 1
+        rounds[f"indexes:{taken[table]:02}"].append(files[kind][0])
+    return rounds
 
 
 def kind_of(path, known):

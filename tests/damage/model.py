@@ -13,7 +13,7 @@ DENY = {
     "Effect": "Deny", "Principal": "*", "Action": "s3:PutObject",
     "Resource": "arn:aws:s3:::plain/denied",
 }  # fmt: skip
-SIZES = (*[1500] * 16, *[20_000] * 6, 300_000, 1_200_000)
+SIZES = (*[1500] * 16, *[20_000] * 6, 300_000, 2_200_000)
 
 
 def code(call, **arguments):

@@ -6,14 +6,13 @@ from itertools import combinations, product
 from tests.damage.faults import NAMES
 from tests.damage.subject import Cell
 
-_SLICES = {
-    "tables": (("table", "sequence"), slice(None)),
-    "indexes-odd": (("index",), slice(0, None, 2)),
-    "indexes-even": (("index",), slice(1, None, 2)),
-    "server": (("catalog", "server", "control", "wal", "commit-log"), slice(None)),
-    "files": (("shard", "journal", "backup", "drive", "keys", "home", "run"), slice(None)),
+_GROUPS = {
+    "tables": ("table", "sequence"),
+    "indexes": ("indexes",),
+    "server": ("catalog", "server", "control", "wal", "commit-log"),
+    "files": ("shard", "journal", "backup", "drive", "keys", "home", "run"),
 }
-PARTS = (*_SLICES, "pairwise")
+PARTS = (*_GROUPS, "pairwise")
 SHAPES = list(product((1, 4), (False, True)))
 # In the pairwise part, these stand for themselves, and any other kind for its group.
 _SINGLED_OUT = ("table:version", "table:extent", "table:access_key", "keys:master.key")
@@ -23,13 +22,12 @@ def cells(part, possible):
     """`possible(disks, is_compressed)` gives the pairs of kind and fault for such a store."""
     if part == "pairwise":
         return _pairwise(possible)
-    groups, chosen = _SLICES[part]
     found = {}
     for disks, is_compressed in SHAPES[:3] if part == "files" else SHAPES[:1]:
         for kind, fault in possible(disks, is_compressed):
-            if fault in NAMES[:2] and kind.partition(":")[0] in groups:
+            if fault in NAMES[:2] and kind.partition(":")[0] in _GROUPS[part]:
                 found.setdefault((kind, fault), Cell(kind, fault, disks, False, is_compressed))
-    return sorted(found.values())[chosen]
+    return sorted(found.values())
 
 
 def _pairwise(possible):
@@ -39,6 +37,7 @@ def _pairwise(possible):
         for disks, is_compressed in SHAPES
         for kind, fault in sorted(possible(disks, is_compressed))
         for is_running in (False, True)
+        if not kind.startswith("indexes")
     ]
     random.Random(1).shuffle(left)
     pairs = {cell: _pairs(cell) for cell in left}

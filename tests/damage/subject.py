@@ -72,6 +72,7 @@ class Subject:
         self._extents, known = self.store.sql(_EXTENTS), kinds.ask_database(self.store)
         self.store.stop()
         self.files = kinds.walk(self.root, known)
+        self.files |= kinds.index_rounds(self.files)
 
     def candidates(self, kind, fault):
         """The files that this fault would change. Old journal and WAL files do not matter."""
@@ -94,12 +95,16 @@ class Subject:
         self.file = file = chance.choice(files)
         older = self._older(file) if cell.fault == "older" else None
         hit = faults.apply(cell.fault, self.root / file, chance, older=older, image=self.image)
+        together = files if cell.kind.startswith("indexes") else ()
+        for other in (one for one in together if one != file):
+            faults.apply(cell.fault, self.root / other, chance)
         self.may_be_lost = self._keys_in(cell, file, hit)
         if cell.is_running:
             self.run_jobs("collect", "compact", "erase", "scrub_metadata", must_finish=False)
             self.store.stop()
         self.start()
         self.check()
+        assert self.store.output.count("The index") >= len(together), self.store.output
         self.store.sql(_AGE_SNAPSHOT)
         self.run_jobs(*MAINTENANCE, "reclaim")
         if cell.kind.startswith(("backup", "server", "wal")):
@@ -132,7 +137,7 @@ class Subject:
             wait_for(
                 lambda: not self.store.sql(_WAITING, list(names)),
                 "the maintenance",
-                within_s=90 if must_finish else 15,
+                within_s=240 if must_finish else 15,
                 tail=lambda: str(self.store.sql(_WAITING, list(names))),
             )
 
