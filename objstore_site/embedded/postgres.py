@@ -26,7 +26,13 @@ import psutil
 
 from objstore_core.base.io.files import replace_durably
 from objstore_core.base.settings.sections import drive_reserve
-from objstore_site.embedded import passwd_entry, postgres_failure, programs, startup_progress
+from objstore_site.embedded import (
+    passwd_entry,
+    postgres_failure,
+    programs,
+    startup_progress,
+    text_files,
+)
 from objstore_site.embedded.postgres_lock import DEFAULT_PORT, DataDirectoryLock, in_use_message
 from objstore_site.home import database_path, ownership
 from objstore_site.home.directory import LONGEST_SOCKET_DIRECTORY
@@ -173,6 +179,8 @@ class EmbeddedPostgres:
     def provide_database(self) -> None:
         """Create the store's database on the running server, unless it exists."""
         if failure := self._run_sql(_CREATE_DATABASE):
+            if isinstance(self.process, subprocess.Popen):
+                postgres_failure.raise_logged_damage(self.log, self._log_offset, is_ready=True)
             raise postgres_failure.error_for("", f"The database cannot be created: {failure}")
 
     def postmaster(self) -> psutil.Process | None:
@@ -261,6 +269,8 @@ class EmbeddedPostgres:
             self._prepare(account)  # before locking, because it may replace the directory
             with self._lock.acquire() as lock:
                 if lock is not None:
+                    for file in text_files.renew(self.data):
+                        self.on_progress(f"{file} was damaged, and has been written again")
                     return self._launch(account, lock)
         self._lock.end_orphaned_backends()
         self._last_failure = in_use_message(self.data)
@@ -319,8 +329,11 @@ class EmbeddedPostgres:
             return True
         # Asked again, because the server may have finished a crash recovery in between.
         if should_answer and self._accepts_connections() and (message := self._run_sql("")):
+            postgres_failure.raise_logged_damage(self.log, self._log_offset, is_ready=True)
             sqlstate = postgres_failure.logged_sqlstate(self.log, self._log_offset)
             raise postgres_failure.error_for(sqlstate, f"PostgreSQL refuses connections: {message}")
+        if ours:  # each connection may crash it
+            postgres_failure.raise_logged_damage(self.log, self._log_offset)
         self._last_failure = message
         return False
 

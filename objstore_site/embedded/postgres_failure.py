@@ -8,7 +8,7 @@ from pathlib import Path
 
 import psutil
 
-from objstore_core.base.db.damage import DatabaseDamaged, is_damage
+from objstore_core.base.db.damage import DatabaseDamaged, is_damage, is_suspicious
 from objstore_site.system import exit_codes
 
 _FATAL = re.compile(r"\b(FATAL|PANIC): ")
@@ -16,6 +16,8 @@ _EXPLANATION = re.compile(r"\b(DETAIL|HINT): ")
 _PREFIX = re.compile(r"^.*? \[\d+\] ([0-9A-Z]{5} )?")
 _FATAL_SQLSTATE = re.compile(r"\[\d+\] ([0-9A-Z]{5}) (FATAL|PANIC): ")
 _ERROR = re.compile(r"^[^[\n]*\[\d+\] ([0-9A-Z]{5}) (?:ERROR|FATAL|PANIC): +(.*)", re.MULTILINE)
+_BAD_SETTING = "22023"
+_LOST_CATALOG_ROWS = ('role "objstore" does not exist', 'database "postgres" does not exist')
 _MAX_NEW_BYTES = 256 << 10
 LOCK_FILE_EXISTS, _CANNOT_CONNECT_NOW = "F0001", "57P03"
 
@@ -23,6 +25,17 @@ LOCK_FILE_EXISTS, _CANNOT_CONNECT_NOW = "F0001", "57P03"
 def error_for(sqlstate: str, message: str) -> RuntimeError:
     """What to raise for a server that does not start or answer."""
     return DatabaseDamaged(message) if is_damage(sqlstate, message) else RuntimeError(message)
+
+
+def raise_logged_damage(log: Path | None, offset: int, *, is_ready: bool = False) -> None:
+    """Raises `DatabaseDamaged` if an error after `offset` shows damage.
+
+    A server that has become ready has accepted its settings, so more errors count then.
+    """
+    for sqlstate, message in _ERROR.findall(_read(log, offset)):
+        is_internal = is_ready and sqlstate != _BAD_SETTING and is_suspicious(sqlstate, message)
+        if is_internal or is_damage(sqlstate, message) or message in _LOST_CATALOG_ROWS:
+            raise DatabaseDamaged(f"PostgreSQL reports: {message}.")
 
 
 def damage_in(error: BaseException) -> str:

@@ -20,6 +20,11 @@ from storage_nodes.journal.rebuild.directories import opened
 SMALL_DATABASE_BYTES = 100 << 20
 # In a large database, this still covers the catalog and, as a rule, identities and policies.
 SMALL_TABLE_BYTES = 2 << 20
+# The store keeps nothing in these, but their damage fails every backup.
+_BAD_NEIGHBOURS = """
+SELECT datname FROM pg_stat_database
+ WHERE datname IN ('postgres', 'template0', 'template1') AND checksum_failures > 0
+"""
 
 
 def check_pages(facts: Facts, say: Callable[[str], None]) -> Facts:
@@ -32,6 +37,8 @@ def check_pages(facts: Facts, say: Callable[[str], None]) -> Facts:
         limit = None if is_whole else SMALL_TABLE_BYTES
         for line in (repairs := pages.verify(connection, max_table_bytes=limit)):
             say(line)
+        for (name,) in connection.execute(_BAD_NEIGHBOURS) if facts.can_replace_database else ():
+            raise DatabaseDamaged(f"A page of the server's database {name} fails its checksum.")
         database.report_repairs(connection, repairs)
         if repairs and facts.home.is_running:
             connection.execute("SELECT metadata_suspect()")  # writes may have trusted the index

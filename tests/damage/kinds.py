@@ -54,7 +54,7 @@ def ask_database(store):
     for path, kind, is_toast, is_catalog, name, table in store.sql(_RELATIONS):
         group = "index" if kind == "i" else "table"
         if not store.sql(f"SELECT 1 FROM {table} LIMIT 1"):
-            name = "(empty)"
+            group, name = "catalog" if is_catalog else group, "(empty)"
         elif is_catalog:
             group, name = "catalog", name if name in CATALOGS else f"(other {group})"
         elif is_toast:

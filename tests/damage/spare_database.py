@@ -47,7 +47,7 @@ def check_rebuild(store, url):
 
     def compare(connection, journal, report):
         assert connection.execute(_STATE).fetchall() == expected
-        assert not (report.versions_unreadable or report.gaps), report
+        assert (report.versions_unreadable, report.gaps) == (0, [])
         raise _RolledBack
 
     rebuilding = import_module("storage_nodes.journal.rebuild.rebuilding")

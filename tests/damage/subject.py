@@ -108,7 +108,8 @@ class Subject:
         self.store.sql(_AGE_SNAPSHOT)
         self.run_jobs(*MAINTENANCE, "reclaim")
         if cell.kind.startswith(("backup", "server", "wal")):
-            self.store.manage("backup", "create")
+            # A backup reads files that nothing else does, and so may lead to a rebuild.
+            wait_for(self._backs_up, "a backup", within_s=90, tail=lambda: self._backup.stderr)
         lost = self.check()
         self._check_status(lost)
         said = self.store.log.read_text()
@@ -140,6 +141,10 @@ class Subject:
                 within_s=240 if must_finish else 15,
                 tail=lambda: str(self.store.sql(_WAITING, list(names))),
             )
+
+    def _backs_up(self):
+        self._backup = self.store.command("backup", "create")
+        return self._backup.returncode == 0 and self.store.is_ready()
 
     def _older(self, file):
         return (self.older / file).read_bytes()

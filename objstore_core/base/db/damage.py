@@ -17,9 +17,10 @@ _UNCODED_DAMAGE = re.compile(
     "|contains (unexpected zero|corrupted) page|is not a btree|bad magic number in sequence"
     "|initialized with PG_CONTROL_VERSION"  # checked before the control file's checksum
     r"|could not read (file|blocks?) .*: (read (only )?\d+ of|Input/output error)"
-    r'|could not open file "(base|global)/[^"]*".*: (No such file|Input/output error)'
+    r'|could not open file "(base|global|pg_replslot)/[^"]*".*: (No such file|Input/output error)'
     r'|subdirectory "base/\d+" is missing|could not open critical system index'
-    "|catalog is missing|could not find pg_class tuple"
+    "|catalog is missing|could not find pg_class tuple|checksum mismatch for replication slot"
+    "|could not read from (WAL|log) segment .*: Input/output error"
 )
 _UNCODED_ENVIRONMENT = re.compile(
     "Permission denied|No space left|Read-only file|Too many open|quota exceeded"

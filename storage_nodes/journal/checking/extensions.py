@@ -17,6 +17,8 @@ CREATE OR REPLACE FUNCTION pg_temp.bt_index_check(regclass, boolean) RETURNS voi
     LANGUAGE c STRICT AS '$libdir/amcheck', 'bt_index_check';
 CREATE OR REPLACE FUNCTION pg_temp.get_raw_page(text, bigint) RETURNS bytea
     LANGUAGE c STRICT AS '$libdir/pageinspect', 'get_raw_page_1_9';
+CREATE OR REPLACE FUNCTION pg_temp.get_raw_page(text, text, bigint) RETURNS bytea
+    LANGUAGE c STRICT AS '$libdir/pageinspect', 'get_raw_page_fork_1_9';
 CREATE OR REPLACE FUNCTION pg_temp.bt_page_items(bytea) RETURNS TABLE (
     itemoffset smallint, ctid tid, itemlen smallint, nulls boolean, vars boolean, data text,
     dead boolean, htid tid, tids tid[])

@@ -9,7 +9,7 @@ from __future__ import annotations
 import struct
 from array import array
 from collections.abc import Callable, Iterator
-from contextlib import contextmanager
+from contextlib import contextmanager, suppress
 from dataclasses import dataclass
 from typing import Any, TypeVar
 
@@ -32,13 +32,25 @@ _DISPOSABLE = (
     "job_done", "traffic_sample", "capacity_sample", "failed_request", "access_key_use",
     "segment_check", "quota_bound",
 )  # fmt: skip
+# amcheck knows only B-trees. This GIN index says whether a drive still holds data.
+_DISAGREEMENTS = {
+    "segment_drives": """
+        SELECT drive FROM (
+            SELECT drive, count(*) FROM segment, LATERAL (SELECT DISTINCT unnest(drives) AS drive) d
+             GROUP BY 1) scanned
+         WHERE count <> (SELECT count(*) FROM segment WHERE drives @> ARRAY[drive])
+    """
+}
+# The access methods 403 and 2742 are B-tree and GIN.
 _TABLES = """
 SELECT c.oid, c.oid::regclass::text, coalesce(pg_partition_root(c.oid), c.oid)::regclass::text,
        c.relkind = 'S', c.oid < 16384 AND c.relhasindex, coalesce(pg_relation_size(c.oid), 0),
-       pg_relation_size(c.oid, 'vm') > 0,
+       pg_relation_size(c.oid, 'vm') + pg_relation_size(c.oid, 'fsm') > 0,
        ARRAY(SELECT i.oid::regclass::text FROM pg_index JOIN pg_class i ON i.oid = indexrelid
               WHERE indrelid = c.oid AND indisvalid AND indisready AND i.relam = 403
-              ORDER BY indpred IS NOT NULL, i.oid)
+              ORDER BY indpred IS NOT NULL, i.oid),
+       ARRAY(SELECT i.oid::regclass::text FROM pg_index JOIN pg_class i ON i.oid = indexrelid
+              WHERE indrelid = c.oid AND indisvalid AND i.relam = 2742)
   FROM pg_class c
  WHERE c.relkind IN ('r', 't', 'S') AND c.relpersistence <> 't'
    AND (%s OR c.relnamespace = current_schema()::regnamespace AND pg_has_role(c.relowner, 'USAGE'))
@@ -49,6 +61,10 @@ _HEADERS = f"""
 SELECT string_agg(substr(pg_temp.get_raw_page(%s, n), 1, {_HEADER.size}), '' ORDER BY n),
        pg_current_wal_insert_lsn() - '0/0'
   FROM generate_series(%s::bigint, %s::bigint - 1) n
+"""
+_READ_MAPS = """
+SELECT count(pg_temp.get_raw_page(%s, fork, n)) FROM unnest('{fsm,vm}'::text[]) fork,
+    generate_series(0, pg_relation_size(%s::oid, fork) / current_setting('block_size')::int - 1) n
 """
 # The last row that these index pages point to in each table page. Pivot entries are left out.
 _TARGETS = """
@@ -71,8 +87,9 @@ class _Table:
     is_sequence: bool
     is_catalog: bool
     size_bytes: int
-    has_visibility_map: bool
+    has_maps: bool
     indexes: list[str]
+    inverted_indexes: list[str]
 
 
 def verify(
@@ -149,7 +166,7 @@ class _Checker:
     def _check(self, table: _Table) -> None:
         slots = _confirmed(self._read, table)
         broken = [index for index in table.indexes if not self._is_intact(index)]
-        if len(broken) == len(table.indexes) > 1:
+        if slots and len(broken) == len(table.indexes) > 1:
             raise lost_rows(table.root, "disagrees with all of its indexes")
         # This comes first, because a reindex removes the evidence.
         witness = next((index for index in table.indexes if index not in broken), None)
@@ -157,31 +174,33 @@ class _Checker:
             for first, end in self._steps(witness, first=1):
                 _confirmed(self._require_rows, table, slots, (first, end, witness))
         for index in broken:
-            if not self._may_repair:
-                raise DatabaseDamaged(f"The index {index} is damaged.")
-            _confirmed(self._reindex, table, index)
-            self.repairs.append(f"The index {index} was damaged, and has been rebuilt.")
-        if table.has_visibility_map and self._tools.reads_pages:
-            _confirmed(self._check_visibility_map, table)
+            self._repair(table, index)
+        for index in table.inverted_indexes:
+            try:
+                _confirmed(self._check_inverted, index)
+            except DatabaseDamaged:
+                self._repair(table, index)
+        if table.is_sequence or not slots:  # this comes last, because the planner reads indexes
+            [(count,)] = _confirmed(self._run, f"SELECT count(ctid) FROM ONLY {table.name}")
+            if table.is_sequence and not count:
+                raise DatabaseDamaged(f"The sequence {table.name} has lost its value.")
+        if table.has_maps and self._tools.reads_pages:
+            _confirmed(self._check_maps, table)
 
     def _read(self, table: _Table) -> array[int]:
         """The number of line pointers in each page, if pages can be inspected."""
-        slots = array("H")
+        slots = array("h")
         if self._tools.reads_pages and table.size_bytes:
             for first, end in self._steps(table.name):
-                slots.extend(self._slots(table, first, end))
-        if table.is_sequence or not slots:
-            [(count,)] = self._run(f"SELECT count(ctid) FROM ONLY {table.name}")
-            if table.is_sequence and not count:
-                raise DatabaseDamaged(f"The sequence {table.name} has lost its value.")
+                slots.extend(self._slots(table.name, first, end))
         return slots
 
-    def _slots(self, table: _Table, first: int, end: int) -> Iterator[int]:
-        [(headers, wal_end)] = self._run(_HEADERS, table.name, first, end)
+    def _slots(self, relation: str, first: int, end: int) -> Iterator[int]:
+        [(headers, wal_end)] = self._run(_HEADERS, relation, first, end)
         for high, low, pointers_end in _HEADER.iter_unpack(headers):
             if high << 32 | low > wal_end:
-                raise DatabaseDamaged(f"The table {table.name} is newer than the write-ahead log.")
-            yield max(0, pointers_end - _HEADER_BYTES) // _POINTER_BYTES
+                raise DatabaseDamaged(f"A page of {relation} is newer than the write-ahead log.")
+            yield (pointers_end - _HEADER_BYTES) // _POINTER_BYTES  # negative for a zeroed page
 
     def _require_rows(self, table: _Table, slots: array[int], step: tuple[int, int, str]) -> None:
         for page, slot in self._run(_TARGETS, *step):
@@ -189,7 +208,7 @@ class _Checker:
                 continue
             # The row may have been written since the table was read.
             [(count,)] = self._run(_PAGE_COUNT, table.name)
-            if page >= count or slot > next(self._slots(table, page, page + 1)):
+            if page >= count or slot > next(self._slots(table.name, page, page + 1)):
                 raise lost_rows(table.root, f"has lost rows in page {page}")
 
     def _is_intact(self, index: str) -> bool:
@@ -200,6 +219,22 @@ class _Checker:
             return not self._exists(index)
         return True
 
+    def _check_inverted(self, index: str) -> None:
+        """The pages come first, because a search that meets a zeroed one crashes the server."""
+        for first, end in self._steps(index) if self._tools.reads_pages else ():
+            if min(self._slots(index, first, end)) < 0:
+                raise DatabaseDamaged(index)
+        with self._connection.transaction():
+            self._run("SET LOCAL enable_seqscan = off; SET LOCAL jit = off")
+            if index in _DISAGREEMENTS and self._run(_DISAGREEMENTS[index]):
+                raise DatabaseDamaged(index)
+
+    def _repair(self, table: _Table, index: str) -> None:
+        if not self._may_repair:
+            raise DatabaseDamaged(f"The index {index} is damaged.")
+        _confirmed(self._reindex, table, index)
+        self.repairs.append(f"The index {index} was damaged, and has been rebuilt.")
+
     def _reindex(self, table: _Table, index: str) -> None:
         if table.is_catalog or table.size_bytes < _CONCURRENTLY_FROM_BYTES:
             with self._connection.transaction():
@@ -209,10 +244,13 @@ class _Checker:
             self._run(f"DROP INDEX CONCURRENTLY IF EXISTS {index}_ccnew")  # an interrupted attempt
             self._run(f"REINDEX INDEX CONCURRENTLY {index}")
 
-    def _check_visibility_map(self, table: _Table) -> None:
-        """An outdated map would let index-only scans return deleted rows."""
-        wrong = self._run("SELECT pg_temp.pg_check_visible(%s::oid) LIMIT 1", table.oid)
-        if wrong and self._may_repair:
+    def _check_maps(self, table: _Table) -> None:
+        """A bad visibility map lets scans return deleted rows, and any bad map fails backups."""
+        with suppress(psycopg.errors.DataCorrupted):
+            self._run(_READ_MAPS, table.name, table.oid)
+            if not self._run("SELECT pg_temp.pg_check_visible(%s::oid) LIMIT 1", table.oid):
+                return
+        if self._may_repair:
             self._run(f"VACUUM (DISABLE_PAGE_SKIPPING, SKIP_LOCKED) {table.name}")
 
     def _steps(self, relation: str, first: int = 0) -> Iterator[tuple[int, int]]:

@@ -40,6 +40,9 @@ def damage(server, table, relation, fault):
     with connect(server) as connection:
         connection.execute("DROP SCHEMA public CASCADE; CREATE SCHEMA public")
         connection.execute(f"CREATE TABLE {table} (id int PRIMARY KEY, other int UNIQUE)")
+        if table == "segment":
+            connection.execute("ALTER TABLE segment ADD drives int[] DEFAULT '{1,2}'")
+            connection.execute("CREATE INDEX segment_drives ON segment USING gin (drives)")
         insert = f"INSERT INTO {table} SELECT n, n FROM generate_series(%s::int, %s) n"
         connection.execute(insert, (1, 1000))
         connection.execute("CHECKPOINT")
@@ -120,3 +123,11 @@ def test_a_zeroed_commit_log_is_found(server):
         server.stop()
         log.write_bytes(intact)
         server.start()
+
+
+@pytest.mark.parametrize("fault", ["zeros", "older"])
+def test_the_inverted_index_of_drives_is_rebuilt(server, fault):
+    damage(server, "segment", "segment_drives", fault)
+
+    with connect(server) as connection:
+        assert ["segment_drives" in line for line in pages.verify(connection)] == [True]
