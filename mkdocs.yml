@@ -36,6 +36,7 @@ nav:
   - Set up:
       - sizing.md
       - durability.md
+      - damage.md
       - idle.md
       - memory.md
       - how-to/small-host.md

@@ -20,7 +20,7 @@ from benchmarks.growth.store import FilledStore
 from benchmarks.s3 import table_row
 from objstore_core.base import config
 
-STEPS = ("routine", "backup", "snapshot", "rebuild")
+STEPS = ("routine", "backup", "snapshot", "checks", "rebuild")
 _COLUMNS = ["work", "versions", "CPU-seconds", "pages", "Python MiB", "PostgreSQL MiB"]
 
 

@@ -76,6 +76,7 @@ def rows(database: Database, count: int) -> None:
         for statement in (_SEGMENTS, _CHECKS, _VERSIONS, _EXTENTS):
             database.execute(statement, {"count": count})
         database.execute("SELECT setval('version_seq', %s)", [count])
+        database.execute("SELECT ledger_recount()")
     database.execute("VACUUM (ANALYZE)")
 
 

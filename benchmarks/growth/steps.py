@@ -33,9 +33,13 @@ from objstore_core.jobs.models import Job
 from objstore_features.backup import base_backup
 from objstore_features.events.recovery import restore_queue
 from objstore_site.management.commands.rebuild import home_drives
+from objstore_site.preparation.database_checks import SMALL_TABLE_BYTES
 from storage_nodes.cluster.health import Health
+from storage_nodes.journal.checking import database as checking
+from storage_nodes.journal.checking import pages
 from storage_nodes.journal.rebuild.rebuilding import rebuild as rebuild_database
 from storage_nodes.node import keyfile
+from workers.handlers.integrity.scrub_metadata import scrub
 from workers.handlers.journaling import journal
 from workers.helpers.storage import storage
 from workers.runtime import beat, gauges
@@ -90,6 +94,20 @@ def snapshot(versions: int) -> Costs:
     with patch.object(drives, "writable", return_value=drives.writable()[:1]):
         cost = measure(lambda: journal.take_snapshot(state, drives, lambda: None), 1)
     yield "journal snapshot", cost
+
+
+def checks(versions: int) -> Costs:
+    """What a start checks of a large database, and the whole check. `snapshot` must precede."""
+    with checking.connect() as connection:
+        at_start = partial(pages.verify, connection, max_table_bytes=SMALL_TABLE_BYTES)
+        yield "checks of a start", measure(at_start, 1)
+    with patch("workers.helpers.storage.NICENESS", 0):
+        storage()
+
+    def whole() -> None:
+        assert not scrub(repair=False).journal_problem
+
+    yield "whole check", measure(whole, 1)
 
 
 def rebuild(versions: int) -> Costs:

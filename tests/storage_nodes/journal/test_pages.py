@@ -89,10 +89,11 @@ def test_a_table_of_statistics_is_emptied_unless_repairs_are_off(server):
 
 
 def test_a_wrong_permission_is_not_damage(server):
-    damage(server, "version", "version", "older").chmod(0)
+    (file := damage(server, "version", "version", "older")).chmod(0)
 
     with connect(server) as connection, pytest.raises(psycopg.errors.InsufficientPrivilege):
         pages.verify(connection)
+    file.chmod(0o600)
 
 
 def test_a_role_without_privileges_still_gets_the_checksums(server):
