@@ -3,7 +3,7 @@
 from __future__ import annotations
 
 from collections.abc import Callable, Iterator
-from contextlib import contextmanager
+from contextlib import contextmanager, suppress
 
 import psycopg
 
@@ -12,6 +12,7 @@ from objstore_core.base.db.conninfo import Connection
 from objstore_core.base.db.damage import DatabaseDamaged, is_suspicious
 from objstore_site.embedded import postgres_failure
 from objstore_site.home.directory import Home
+from objstore_site.schema import newer_release
 from objstore_site.startup.facts import Facts, Server
 from storage_nodes.journal.checking import database, findings, pages
 from storage_nodes.journal.checking.sources import Directories
@@ -31,6 +32,8 @@ def check_pages(facts: Facts, say: Callable[[str], None]) -> Facts:
     """Needs no particular schema, so that no migration runs on a damaged database."""
     signal = Home(facts.home.path).run / notices.DAMAGE_FILE
     with _reported(facts, say), findings.recording(), _connect(facts) as connection:
+        with suppress(psycopg.Error):  # its damage is for that release to repair
+            newer_release.refuse(connection)
         if facts.can_replace_database:
             findings.raise_recorded(connection)
         is_whole = signal.exists() or _is_small(connection)

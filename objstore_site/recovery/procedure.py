@@ -23,7 +23,7 @@ from objstore_core.base.isolation import python_command
 from objstore_features.backup import reconcile
 from objstore_site.recovery import closing, comparison, divergence, merging, protection
 from objstore_site.recovery.staging import Conflict, staged
-from objstore_site.schema import functions
+from objstore_site.schema import functions, newer_release
 from storage_nodes.cluster.marking import is_unknown
 from storage_nodes.journal.format import Place
 from storage_nodes.journal.rebuild import history, new_history
@@ -87,6 +87,7 @@ class Result:
 
 def migrate(connection: Connection) -> None:
     """Bring a database of an earlier release up to date. It must be on a Unix socket."""
+    newer_release.refuse(connection)
     applied = set(connection.execute("SELECT app, name FROM django_migrations"))
     is_current = applied >= set(MigrationLoader(None).graph.leaf_nodes())
     is_current = is_current and functions.are_installed_in(connection)

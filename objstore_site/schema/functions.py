@@ -18,6 +18,7 @@ from django.db import ProgrammingError, connection, transaction
 from django.db.backends.utils import CursorWrapper
 
 from objstore_core.base.db.conninfo import Connection
+from objstore_core.base.version import VERSION
 from storage_nodes.journal import registry, triggers
 
 # Any number: whoever installs is alone in doing so.
@@ -38,6 +39,7 @@ def install() -> None:
             "CREATE OR REPLACE FUNCTION functions_version() RETURNS text LANGUAGE sql IMMUTABLE"
             f" AS $$ SELECT '{_version()}' $$"
         )
+        cursor.execute(f"COMMENT ON FUNCTION functions_version IS '{VERSION}'")
 
 
 def be_alone(cursor: CursorWrapper) -> None:
@@ -69,4 +71,4 @@ def _files() -> list[Path]:
 def _version() -> str:
     """A digest of all that `install` runs."""
     sources = [file.read_bytes() for file in [*_files(), Path(triggers.__file__)]]
-    return sha256(b"\0".join([*sources, repr(registry.TABLES).encode()])).hexdigest()
+    return sha256(b"\0".join([*sources, repr((VERSION, registry.TABLES)).encode()])).hexdigest()

@@ -22,7 +22,7 @@ from psycopg.errors import DeadlockDetected, LockNotAvailable
 from objects.maintenance import indexes
 from objstore_core.django_helpers.commands import StoreCommand
 from objstore_site.command_line.guard import refuse_with_data
-from objstore_site.schema import foreign_tables, functions, recorded_sql
+from objstore_site.schema import foreign_tables, functions, newer_release, recorded_sql
 
 _LOCK_TIMEOUT = "SET LOCAL lock_timeout = '2s'"
 _ATTEMPTS = 30
@@ -77,6 +77,7 @@ class Command(StoreCommand, migrate.Command):
                 cursor.execute(_LOCK_TIMEOUT)
             if options["prune"] or not only_looks:
                 foreign_tables.refuse(connections[options["database"]])
+                newer_release.refuse(connections[options["database"]].connection)
             if harm := _harm(options, only_looks):
                 refuse_with_data(harm)
             if not self._apply_recorded_sql(options):
