@@ -130,6 +130,7 @@ nav:
           - formats/backup.md
           - formats/audit.md
           - formats/remote-tier.md
+          - formats/owner.md
           - formats/swift.md
           - formats/iceberg.md
           - formats/node-protocol.md

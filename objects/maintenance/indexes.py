@@ -37,6 +37,7 @@ INDEXES = {
     "version_expiring": f"((headers ->> 'x-delete-at'), id) WHERE {EXPIRING}",
     "version_moving": f"(bucket_id, key, rank) WHERE {MOVING}",
     "version_moving_to": f"((tiering ->> 'target'), bucket_id, key, rank) WHERE {MOVING}",
+    "version_remote_copy": "((tiering ->> 'copy')) WHERE tiering ? 'copy'",
     "version_restoring": f"(bucket_id, key, rank) WHERE {RESTORING}",
     "version_age": f"(bucket_id, {STATE}, storage_class, {DAY}, key, rank) WHERE {BY_AGE}",
     "version_foreign": "(bucket_id, key) WHERE owner_id IS NOT NULL",

@@ -81,6 +81,14 @@ $$;
 CREATE OR REPLACE FUNCTION release_remote_copy() RETURNS trigger LANGUAGE plpgsql AS $$
 BEGIN
     IF NEW.tiering -> 'copy' IS DISTINCT FROM OLD.tiering -> 'copy' THEN
+        -- A holder whose row is missing keeps the copy until its own delete arrives here.
+        UPDATE remote_copy c SET shared_by = c.shared_by - OLD.id::text
+        WHERE c.id = (OLD.tiering ->> 'copy')::uuid AND EXISTS (
+            SELECT FROM jsonb_array_elements_text(c.shared_by - OLD.id::text) AS l (id)
+            WHERE NOT EXISTS (SELECT FROM version v WHERE v.id = l.id::uuid OFFSET 0));
+        IF FOUND THEN
+            RETURN NULL;
+        END IF;
         IF pass_on_remote_copy((OLD.tiering ->> 'copy')::uuid) THEN
             PERFORM refresh_remote_copy((OLD.tiering ->> 'copy')::uuid);
             RETURN NULL;

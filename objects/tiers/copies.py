@@ -24,7 +24,7 @@ from objstore_core.base import clock
 from objstore_core.base.config import config
 from objstore_core.base.errors import IncompleteBody, TierUnavailable
 from objstore_core.django_helpers import statements
-from objstore_core.jobs import trusted_clock
+from objstore_core.jobs import instance, trusted_clock
 from objstore_core.jobs.catalogue import COLLECT_REMOTE, LONGEST_WAIT_S, TRANSITION
 from objstore_core.jobs.enqueue import enqueue
 from storage_nodes.cluster import holds
@@ -35,6 +35,7 @@ ABANDONED_AFTER = timedelta(hours=1)
 STEP_S = 2.0
 
 # Until the release is journaled, a rebuild would bring back the version that needs the copy.
+# A row may be stale, so any version that names the copy keeps it. Two indexes are asked.
 _DELETABLE = """
     SELECT r.* FROM remote_copy r, journal_state s
      WHERE r.state = 'released' AND r.tier_id = %s AND r.id > %s AND r.changed <= %s
@@ -45,6 +46,8 @@ _DELETABLE = """
             WHERE c.xid >= (SELECT journal_covers()) AND c.body ->> 'table' = 'remote_copy')
        AND r.id::text IS DISTINCT FROM
            (SELECT tiering ->> 'copy' FROM version WHERE id = r.version_id)
+       AND NOT EXISTS (
+           SELECT FROM version WHERE tiering ? 'copy' AND tiering ->> 'copy' = r.id::text)
      ORDER BY r.id LIMIT 100
 """
 _RETRY_DELETE_AFTER = timedelta(hours=1)
@@ -66,6 +69,7 @@ def paged(rows: QuerySet[RemoteCopy]) -> Iterator[RemoteCopy]:
 
 async def write_step(store: Store, found: Found, tier_name: str) -> RemoteCopy | None:
     """Write and verify the version's next blobs. Returns the copy once all of them are there."""
+    await store.ask(instance.refuse_in_copy)
     # The row comes before the tier's options are read: `tier set` releases unfinished copies.
     copy, transfer = await store.control(_resume, found, tier_name)
     try:

@@ -16,6 +16,7 @@ from django.core.files.base import File
 from django.core.files.storage import Storage
 
 from buckets.models import StorageClass
+from objects.tiers.backends import owner_file
 from objects.tiers.backends.opening import open_storage
 from objstore_core.base.errors import TierUnavailable
 from objstore_core.base.io import deadline
@@ -129,6 +130,16 @@ class RemoteTier:
     async def check(self) -> None:
         """Fail unless this is the registered location, rather than an empty mount point."""
         await self._run(lambda storage: _get(storage, self._marker))
+
+    async def read_owner(self, name: str) -> str:
+        """The owner record; empty if the registered location has none."""
+        if not (text := await self._run(lambda storage: owner_file.read(storage, name))):
+            await self.check()
+        return text
+
+    async def write_owner(self, name: str, text: str) -> None:
+        """Create or replace the owner record."""
+        await self._run(lambda storage: owner_file.write(storage, name, text))
 
     async def offered_host_key(self) -> str:
         """The key of an SFTP server that holds this tier; empty for other backends."""

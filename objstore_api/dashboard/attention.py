@@ -16,7 +16,7 @@ from objstore_core.base.config import config
 from objstore_core.base.db.standbys import STANDBYS, Standbys
 from objstore_core.base.wording import counted
 from objstore_core.django_helpers import statements
-from objstore_core.jobs import feed_status, trusted_clock
+from objstore_core.jobs import feed_status, instance, trusted_clock
 from objstore_core.jobs.models import FAILED, Job, JobFamily
 from objstore_features.activity import capacity, traffic
 from objstore_features.activity.recorder import WHOLE_STORE
@@ -78,6 +78,7 @@ def health(forecast: capacity.Forecast | None) -> Health:
         *_backups(),
         *_journal(),
         *_clock(),
+        *_ownership(),
         *_cells(),
         *_tiers(),
         *_identity_sources(),
@@ -103,6 +104,12 @@ def health(forecast: capacity.Forecast | None) -> Health:
 def _clock() -> Iterator[Finding]:
     if hold := trusted_clock.hold():
         yield Finding(f"{hold.problem} {hold.fix}".replace("`", ""), "See the jobs", "/ui/jobs/")
+
+
+def _ownership() -> Iterator[Finding]:
+    if hold := instance.hold():
+        text = f"{hold.problem} {instance.FIX}".replace("`", "")
+        yield Finding(text, "See the jobs", "/ui/jobs/")
 
 
 def _notices() -> Iterator[Finding]:

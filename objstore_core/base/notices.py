@@ -16,7 +16,7 @@ START, RECOVERY, KEYS, COPY = "start", "recovery", "keys", "copy"
 OUTDATED_FILE = "outdated"
 # In `run`. It tells the runner that a check has found damage in the database.
 DAMAGE_FILE = "damage"
-# In the home of a copy, with the original's path, until the operator resumes the paused jobs.
+# In the home of a copy, with the original's path, until it takes ownership.
 COPY_FILE = "copy-of"
 
 

@@ -13,7 +13,15 @@ from objstore_core.django_helpers.admin_base import KeptAdmin, ReadOnlyAdmin, ac
 from objstore_core.django_helpers.admin_lists import KnownValues, LongList
 from objstore_core.jobs import control
 from objstore_core.jobs.catalogue import FAMILIES
-from objstore_core.jobs.models import ClockState, DatabaseDisk, Job, JobDone, JobFamily
+from objstore_core.jobs.models import (
+    ClockState,
+    DatabaseDisk,
+    Job,
+    JobDone,
+    JobFamily,
+    OutsidePlace,
+    StoreInstance,
+)
 
 
 class FamilyFilter(KnownValues):
@@ -113,3 +121,16 @@ class DatabaseDiskAdmin(ReadOnlyAdmin):
 class ClockStateAdmin(ReadOnlyAdmin):
     list_display = ("seen", "jumps")
     ordering = ("id",)
+
+
+@admin.register(StoreInstance)
+class StoreInstanceAdmin(ReadOnlyAdmin):
+    list_display = ("id", "generation", "copy_reason")
+    ordering = ("id",)
+
+
+@admin.register(OutsidePlace)
+class OutsidePlaceAdmin(ReadOnlyAdmin):
+    list_display = ("name", "state", "reason")
+    search_fields = ("name",)
+    ordering = ("name",)

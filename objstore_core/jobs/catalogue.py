@@ -375,6 +375,13 @@ BACKUP_WAL = Family(
     backoff_max_s=60.0,
     external=True,
 )
+OWNERSHIP = Family(
+    name="ownership",
+    does="Checks and renews the owner records of tiers, replicas and the backup destination.",
+    subject="system, or nothing",
+    every_s=15,
+    external=True,
+)
 PARTITIONS = Family(
     name="partitions",
     does="Creates upcoming daily partitions and drops expired ones.",

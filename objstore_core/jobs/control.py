@@ -7,17 +7,14 @@ two, between two steps; until then it finishes the step it is in.
 from __future__ import annotations
 
 from collections.abc import Callable, Collection, Iterable
-from contextlib import suppress
 from datetime import timedelta
 from uuid import UUID
 
 from django.db import connection, transaction
 from django.db.models.functions import Now
 
-from objstore_core.base import notices
-from objstore_core.base.config import config
 from objstore_core.django_helpers import statements, trail
-from objstore_core.jobs import queries, trusted_clock
+from objstore_core.jobs import instance, queries, trusted_clock
 from objstore_core.jobs.catalogue import FAMILIES, Family
 from objstore_core.jobs.enqueue import enqueue
 from objstore_core.jobs.models import (
@@ -111,11 +108,7 @@ def pause_family(name: str, actor: str = "") -> None:
 def resume_family(name: str, actor: str = "") -> None:
     """Let a paused family go on."""
     _set(name, actor, "family.resume", paused=False)
-    external = [one.name for one in FAMILIES.values() if one.external]
-    if not JobFamily.objects.filter(paused=True, name__in=external).exists():
-        notices.post(config().home, notices.COPY, None)
-        with suppress(OSError):
-            (config().home / notices.COPY_FILE).unlink()
+    instance.note_resumed(name, actor)
     _told(1)
 
 

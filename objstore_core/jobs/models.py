@@ -220,6 +220,8 @@ class ClockState(models.Model):
     seen = models.DateTimeField(db_default=Now())
     # For each jump in doubt, its size and the remaining wait, in seconds.
     jumps = models.JSONField(default=list)
+    # A change of this takes `seen` to the journal, which ignores that column by itself.
+    journaled = models.DateTimeField(null=True)
 
     class Meta:
         db_table = "clock_state"
@@ -227,3 +229,44 @@ class ClockState(models.Model):
 
     def __str__(self) -> str:
         return "Clock state"
+
+
+class StoreInstance(models.Model):
+    """What tells this store from its copies (`objstore_core.jobs.instance`). At most one row."""
+
+    id = models.SmallIntegerField(primary_key=True)
+    generation = models.IntegerField(default=0, help_text="How often ownership was taken")
+    copy_reason = models.TextField(default="", help_text="Why it changes nothing outside")
+    drives = models.JSONField(default=dict, help_text="The fingerprints of each drive's files")
+    resumed = models.JSONField(default=list, help_text="The job types resumed in this copy")
+
+    class Meta:
+        db_table = "store_instance"
+        constraints = [models.CheckConstraint(condition=Q(id=1), name="store_instance_one_row")]
+
+    def __str__(self) -> str:
+        return "Store instance"
+
+
+class OutsidePlace(models.Model):
+    """What the owner record of a tier, replica or backup destination last said."""
+
+    class State(models.TextChoices):
+        OWNED = "owned"
+        FOREIGN = "foreign"
+        DAMAGED = "damaged"
+        UNRECORDED = "unrecorded"
+
+    HELD = (State.FOREIGN, State.DAMAGED)
+
+    name = models.TextField(primary_key=True)
+    generation = models.IntegerField(default=0, help_text="The last takeover that has reached it")
+    state = models.TextField(choices=State.choices)
+    reason = models.TextField(default="")
+    checked = models.DateTimeField(db_default=Now())
+
+    class Meta:
+        db_table = "outside_place"
+
+    def __str__(self) -> str:
+        return self.name

@@ -24,6 +24,18 @@ log = logging.getLogger(__name__)
 
 OBSERVE_EVERY_S = 60.0
 
+_READING = "SELECT 1 AS id, seen, jumps FROM clock_reading()"
+_RESTORE = """
+INSERT INTO clock_state (id, seen, jumps) SELECT 1, seen, jumps FROM clock_reading()
+ON CONFLICT DO NOTHING
+"""
+# Only when other changes have been journaled since, so that the drives of an idle store can rest.
+_JOURNAL_READING = """
+UPDATE clock_state SET journaled = seen
+ WHERE journaled IS NULL OR journaled > seen
+    OR (SELECT copied FROM journal_state) BETWEEN journaled + interval '10 min' AND seen
+"""
+
 
 class Jump(NamedTuple):
     """`wait_s` is how much longer the store must run before it believes the jump."""
@@ -71,13 +83,14 @@ def now() -> datetime:
 
 def hold() -> ExpiryHold:
     """What is in doubt now, including a jump that no dispatcher has recorded yet."""
-    state = ClockState.objects.first()
+    state = next(iter(ClockState.objects.raw(_READING)), None)
     return _summary(_jumps_at(state, _database_time()) if state else [])
 
 
 @transaction.atomic
 def observe() -> ExpiryHold:
     """Record the database's time. Any number of hosts may do so."""
+    statements.changed(_RESTORE)
     state, _ = ClockState.objects.select_for_update().get_or_create(id=1)
     moment = _database_time()
     if (back_s := (state.seen - moment).total_seconds()) > OBSERVE_EVERY_S:
@@ -85,6 +98,7 @@ def observe() -> ExpiryHold:
         enqueue(RESCHEDULE, "")
     jumps = _jumps_at(state, moment)
     ClockState.objects.update(seen=moment, jumps=jumps)
+    statements.changed(_JOURNAL_READING)
     return _summary(jumps)
 
 

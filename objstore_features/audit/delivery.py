@@ -12,6 +12,7 @@ from objects import blocking
 from objstore_core.base.errors import InvalidArgument, ServiceUnavailable, StoreError
 from objstore_core.base.observability import metrics
 from objstore_core.django_helpers import statements
+from objstore_core.jobs import instance
 from objstore_features.audit import chaining, format, routing
 from objstore_features.audit.models import Trail
 from objstore_features.events import targets
@@ -55,6 +56,7 @@ def require_storing(target: EventTarget) -> None:
 
 def _send(trail: Trail, name: str, content: str) -> None:
     if target := trail.settings.event_target:
+        instance.refuse_in_copy()
         with targets.connect_durably(find_event_target(target, trail.tenant_id)) as send:
             send({"AuditFile": {"Name": trail.folder + name, "Content": content}})
     else:

@@ -52,7 +52,7 @@ def archive_new_wal(check: Check, *, wait_s: float = 0) -> None:
             with open_destination() as destination:
                 if destination.description != state.destination:
                     end_chain(primary, "The destination has changed.")
-                else:
+                elif destination.require_owner():
                     catch_up(primary, destination, check)
         except (StoreError, OSError) as error:
             BackupState.change(wal_error=getattr(error, "message", str(error)))

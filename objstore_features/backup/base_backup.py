@@ -12,6 +12,7 @@ from django.db.models import F
 from django.db.models.functions import Now
 
 from objstore_core.base.errors import BackupError, BackupUnavailable, StoreError
+from objstore_core.jobs import instance
 from objstore_core.jobs.step import NotYet
 from objstore_features.backup import (
     archiver,
@@ -24,12 +25,12 @@ from objstore_features.backup import (
 from objstore_features.backup.catalog import Entry, Manifest
 from objstore_features.backup.destinations import independence
 from objstore_features.backup.destinations.base import Check, Destination
-from objstore_features.backup.destinations.opening import open_destination
+from objstore_features.backup.destinations.opening import open_destination, uses_drives
 from objstore_features.backup.models import Backup, BackupState
 from objstore_features.backup.postgres import primary as primaries
 from objstore_features.backup.postgres import programs
 from objstore_features.backup.postgres.primary import Primary
-from objstore_features.backup.settings import effective
+from objstore_features.backup.settings import effective, saved
 
 LOCK_WAIT_S = 3600.0
 # The first checkpoint may take long on a busy server.
@@ -38,6 +39,8 @@ SILENCE_S = 1800.0
 
 def create(check: Check, *, is_scheduled: bool = False) -> Entry:
     """Take a backup, test it and apply retention. The outcome is recorded in `BackupState`."""
+    if not uses_drives(saved()):
+        instance.refuse_in_copy()
     attempted = BackupState.load().attempted
     with (
         primaries.connect() as primary,
@@ -79,6 +82,7 @@ def _create(primary: Primary, check: Check, *, is_scheduled: bool) -> Entry:
         is_new = destination.description != state.destination
         if is_new or not is_scheduled:
             destination.prepare()
+        destination.wait_until_owner(check)
         maintenance.delete_unfinished(destination)
         with primary.lock(archiver.LOCK, check, LOCK_WAIT_S) as is_held:
             _require(is_held)

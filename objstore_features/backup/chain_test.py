@@ -24,6 +24,8 @@ def run(check: Check) -> None:
     with primaries.connect() as primary, primary.lock(maintenance.LOCK, check) as is_held:
         if not is_held:
             return
+        with open_destination() as destination:
+            destination.wait_until_owner(check)
         BackupState.change(test_attempted=Now())
         # The test then has to find a commit of the current timeline.
         archiver.archive_new_wal(check, wait_s=_LOCK_WAIT_S)

@@ -14,6 +14,7 @@ from buckets.models import Bucket
 from objects.tiers import options, probe
 from objstore_core.base.errors import BackupError, InvalidArgument, InvalidRequest, OperationAborted
 from objstore_core.base.io import deadline
+from objstore_core.jobs import instance
 from objstore_core.jobs.catalogue import BACKUP
 from objstore_core.jobs.enqueue import enqueue
 from objstore_core.jobs.models import LEASED, READY, Job, JobFamily
@@ -23,7 +24,7 @@ from objstore_core.tenants.models import AccessKey
 from objstore_features.backup import settings, status
 from objstore_features.backup.destinations import independence
 from objstore_features.backup.destinations.drives import DRIVES, ClusterDrives
-from objstore_features.backup.destinations.opening import storage_destination
+from objstore_features.backup.destinations.opening import storage_destination, uses_drives
 from objstore_features.backup.models import Backup, BackupSettings, BackupState
 
 # The subject of a `backup` job that takes a base backup whether or not one is due.
@@ -123,6 +124,8 @@ def request_backup(*, actor: str) -> None:
     """Have a worker do what `objstore backup create` does."""
     if JobFamily.objects.filter(name=BACKUP.name, paused=True).exists():
         raise OperationAborted("The job type backup is paused. Resume it first.")
+    if not uses_drives(settings.saved()):
+        instance.refuse_in_copy()
     enqueue(BACKUP, REQUESTED)
     audit.record(actor, "backup.request", "database")
 

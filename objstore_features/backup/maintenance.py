@@ -35,6 +35,7 @@ def run(primary: Primary, destination: Destination, check: Check) -> Catalog:
     is_proven = any(entry.state == catalogs.VERIFIED for entry in catalog.entries)
     # A database that is behind its drives would expire the backups of the newer one.
     if expired and (is_proven or not destination.unreachable) and holds.may_collect():
+        destination.wait_until_owner(check)
         for name in expired:
             check()
             destination.delete(name)

@@ -6,6 +6,7 @@ import logging
 
 from objstore_core.base.errors import BackupUnavailable, StoreError
 from objstore_core.django_helpers import statements
+from objstore_core.jobs import instance
 from objstore_features.backup import base_backup, chain_test, maintenance
 from objstore_features.backup.destinations.base import Check
 from objstore_features.backup.destinations.opening import open_destination, uses_drives
@@ -22,7 +23,7 @@ REMOTE_UPKEEP_S = 900.0
 
 def tick(check: Check) -> None:
     """Do what is due. Failures are recorded in `BackupState`, and raised."""
-    if not effective().enabled:
+    if not effective().enabled or (instance.is_copy() and not uses_drives(saved())):
         return
     state, now = BackupState.load(), statements.one("SELECT now()")
     is_fresh = state.maintained and abs(now - state.maintained).total_seconds() < REMOTE_UPKEEP_S

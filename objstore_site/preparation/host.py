@@ -22,6 +22,7 @@ from storage_nodes.cluster import holds
 from storage_nodes.journal.rebuild.directories import open_all
 from storage_nodes.models import Drive
 from storage_nodes.node import added_drives
+from storage_nodes.ownership.drives import recognize
 from storage_nodes.volumes.mounts import Position
 
 _NEWER_KEYS = notices.Notice(
@@ -77,11 +78,17 @@ def release_jobs(config: Config) -> None:
         Job.objects.filter(state="leased").update(lease_until=Now())
 
 
+def recognize_drives(drives: Sequence[Path]) -> None:
+    """Record these responsive drives, and whether they are copies."""
+    recognize({uuid: path for path in drives if (uuid := location.drive_of(path))})
+
+
 def save(config: Config, certificates: str) -> None:
     """Leave the keys and the store's location on the drives, unless these have newer ones."""
     if holds.current().ahead:
         return
     home, drives = Home(config.home), present_drives(config)
+    recognize_drives(drives)
     last = location.newest([home.path, *drives])
     named = set(map(str, all_drives(home.path)))
     positions = {path: one for path, one in (last.drives if last else {}).items() if path in named}

@@ -10,17 +10,20 @@ from buckets import extra_drives
 from buckets.default_policy import apply_setting, will_gain_redundancy
 from objstore_core.base.config import Config
 from objstore_core.base.namespace import JOINED_FILE
+from objstore_core.jobs import instance, trusted_clock
 from objstore_core.tenants.keyring import keyring
 from objstore_features.namespace.directory import tables
 from objstore_features.namespace.models import Namespace
 from objstore_site.cell.first_credentials import SHARED
 from objstore_site.home import credentials, membership
 from objstore_site.home.directory import Home
+from objstore_site.home.drives import present_drives
 from objstore_site.hosts import shared_settings
 from objstore_site.hosts.durability import describe_durability
 from objstore_site.preparation import (
     disks,
     first_credentials,
+    host,
     minio_brokers,
     minio_webhooks,
     new_copy,
@@ -49,12 +52,16 @@ class Provisioning:
         """Prepare the keys, and register this home's nodes with `paths` or their usual drives."""
         current, self._paths = self._config, paths
         migrating.prepare_today()
+        trusted_clock.observe()
         new_copy.isolate(current, actor=ACTOR)
         keyring().prepare()
         credentials.make_secret_key(current)
         if with_nodes:
             Home(current.home).run.mkdir(mode=0o711, parents=True, exist_ok=True)
+            # Before the registration hides when they last ran, and after it for the new ones.
+            host.recognize_drives(present_drives(current, paths))
             self._devices = register_nodes(current, self._address, paths, actor=ACTOR)
+            host.recognize_drives(present_drives(current, paths))
 
     def provision(self) -> None:
         """Apply the settings that the database keeps, and create the first credentials."""
@@ -86,6 +93,9 @@ class Provisioning:
         if current.cluster.apply:
             startup = import_module("objstore_site.declarations.startup")
             self._warn(startup.apply_at_start(current.cluster.apply, current.home))
+        instance.forget_harmless_copy()
+        if hold := instance.hold():
+            self._say(f"{hold.problem} {instance.FIX}")
 
     def _prepare_credentials(self, current: Config, home: Home) -> None:
         if membership.has_joined(current.home):

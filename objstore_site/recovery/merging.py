@@ -21,7 +21,7 @@ from objstore_site.recovery import (
     locations,
 )
 from objstore_site.recovery.protection import revoke_grants
-from objstore_site.recovery.staging import Staged, name_of
+from objstore_site.recovery.staging import NEVER_BACK, Staged, name_of
 from storage_nodes.journal import access_tables, schema
 from storage_nodes.journal.registry import BY_NAME, TABLES
 
@@ -130,7 +130,8 @@ def merge(stage: Staged, *, keeps_both: bool = False) -> Merged:
     locations.take_segments(stage, _touched("segment"))
     locations.take_remote_copies(stage, _touched("remote_copy"))
     stage.drop("remote_copy", f"NOT {_touched('remote_copy')} AND t.id NOT IN (TABLE needed_copy)")
-    others = [one.name for one in TABLES if one.kind and one.name not in (*_NOT_GENERIC, *_NEEDED)]
+    special = (*_NOT_GENERIC, *_NEEDED, *NEVER_BACK)
+    others = [one.name for one in TABLES if one.kind and one.name not in special]
     for table in (*_NEEDED, *others):
         _renumber(stage, table)
     stage.run("CREATE TEMP TABLE retained (id uuid) ON COMMIT DROP")

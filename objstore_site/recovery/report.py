@@ -22,7 +22,7 @@ _WRITTEN_SINCE = """
 SELECT b.name, count(*), sum(v.size)::bigint FROM version v JOIN bucket b ON b.id = v.bucket_id
  WHERE NOT v.is_marker AND (v.last_modified > %(time)s OR v.id IN (
     SELECT (body ->> 'id')::uuid FROM change WHERE kind IN ('put', 'complete') AND at > %(time)s))
-   AND NOT v.lock_hold AND (v.lock_until > now()) IS NOT TRUE
+   AND NOT v.lock_hold AND retention_holds(v.lock_until) IS NOT TRUE
  GROUP BY 1 ORDER BY 1
 """
 

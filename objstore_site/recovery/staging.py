@@ -25,6 +25,13 @@ from storage_nodes.journal.registry import BY_NAME
 _SQL = Path(__file__).parent / "sql"
 _SEQUENCES = ("version_seq", "revision_seq", "change_id_seq", "layout_epoch_seq")
 _LARGE = ("version", "extent")
+# No recovery takes these back: the journal's row counts unless this holds for the own row `o`.
+NEVER_BACK = {
+    "clock_state": "o.seen - clock_jumps_size(o.jumps) * interval '1 s'"
+    " >= t.seen - clock_jumps_size(t.jumps) * interval '1 s'",
+    "store_instance": "(o.generation, o.copy_reason <> '') > (t.generation, t.copy_reason <> '')",
+    "outside_place": "o.generation > t.generation",
+}
 _RECORD = """
 INSERT INTO merged SELECT '{table}', {key}, '{operation}', to_jsonb(t) FROM changed t
 """
@@ -204,6 +211,7 @@ def staged(connection: Connection, journal: History) -> Iterator[Staged]:
         stage.run(f"ALTER TABLE {table} DISABLE TRIGGER USER")
     stage.run(_SOURCE, journal.lineage, journal.last.xid)
     with schema.cached():  # disabling the triggers has locked the tables
+        _take_newest(stage)  # first, because the trusted time decides which locks hold
         yield stage
         _prune(stage)
         if stage.run(_HOMELESS)[0][0]:
@@ -235,6 +243,16 @@ def _fill(stage: Staged) -> None:
         "SET CONSTRAINTS ALL DEFERRED; ALTER TABLE later.version ADD PRIMARY KEY (id);"
         " CREATE INDEX ON later.extent (version_id); ANALYZE later.version, later.extent"
     )
+
+
+def _take_newest(stage: Staged) -> None:
+    """Whole rows, with the columns that `Staged.take` leaves alone."""
+    for table, is_own_newer in NEVER_BACK.items():
+        stage.run(
+            f"DELETE FROM {table} o USING later.{table} t"
+            f" WHERE {stage.key(table, 'o')} = {stage.key(table)} AND NOT ({is_own_newer});"
+            f" INSERT INTO {table} TABLE later.{table} ON CONFLICT DO NOTHING"
+        )
 
 
 def _prune(stage: Staged) -> None:

@@ -976,6 +976,12 @@ ALTER TABLE change ADD former jsonb;
 -- migration jobs.0011_clock_state
 CREATE TABLE "clock_state" ("id" smallint NOT NULL PRIMARY KEY, "seen" timestamp with time zone DEFAULT (STATEMENT_TIMESTAMP()) NOT NULL, "jumps" jsonb NOT NULL, CONSTRAINT "clock_state_one_row" CHECK ("id" = 1));
 
+-- migration jobs.0012_ownership
+CREATE TABLE "outside_place" ("name" text NOT NULL PRIMARY KEY, "generation" integer NOT NULL, "state" text NOT NULL, "reason" text NOT NULL, "checked" timestamp with time zone DEFAULT (STATEMENT_TIMESTAMP()) NOT NULL);
+ALTER TABLE "clock_state" ADD COLUMN "journaled" timestamp with time zone NULL;
+CREATE TABLE "store_instance" ("id" smallint NOT NULL PRIMARY KEY, "generation" integer NOT NULL, "copy_reason" text NOT NULL, "drives" jsonb NOT NULL, "resumed" jsonb NOT NULL, CONSTRAINT "store_instance_one_row" CHECK ("id" = 1));
+CREATE INDEX "outside_place_name_e3a4193a_like" ON "outside_place" ("name" text_pattern_ops);
+
 -- migration kms.0001_initial
 CREATE TABLE "kms_key" ("id" uuid NOT NULL PRIMARY KEY, "name" text COLLATE "C" NOT NULL UNIQUE, "enabled" boolean NOT NULL, "versions" jsonb NOT NULL, "created" timestamp with time zone DEFAULT (STATEMENT_TIMESTAMP()) NOT NULL, "rotated" timestamp with time zone NULL, "rewrapped_version" integer NOT NULL, "tenant_id" uuid NULL);
 ALTER TABLE "kms_key" ADD CONSTRAINT "kms_key_tenant_id_814bfdff_fk_tenant_id" FOREIGN KEY ("tenant_id") REFERENCES "tenant" ("id") DEFERRABLE INITIALLY DEFERRED;
@@ -4992,6 +4998,14 @@ $$;
 CREATE OR REPLACE FUNCTION release_remote_copy() RETURNS trigger LANGUAGE plpgsql AS $$
 BEGIN
     IF NEW.tiering -> 'copy' IS DISTINCT FROM OLD.tiering -> 'copy' THEN
+        -- A holder whose row is missing keeps the copy until its own delete arrives here.
+        UPDATE remote_copy c SET shared_by = c.shared_by - OLD.id::text
+        WHERE c.id = (OLD.tiering ->> 'copy')::uuid AND EXISTS (
+            SELECT FROM jsonb_array_elements_text(c.shared_by - OLD.id::text) AS l (id)
+            WHERE NOT EXISTS (SELECT FROM version v WHERE v.id = l.id::uuid OFFSET 0));
+        IF FOUND THEN
+            RETURN NULL;
+        END IF;
         IF pass_on_remote_copy((OLD.tiering ->> 'copy')::uuid) THEN
             PERFORM refresh_remote_copy((OLD.tiering ->> 'copy')::uuid);
             RETURN NULL;

@@ -2,9 +2,7 @@
 
 from __future__ import annotations
 
-import ctypes
 import os
-import struct
 from contextlib import suppress
 from pathlib import Path
 
@@ -14,11 +12,11 @@ from objstore_site.home import database_path
 from objstore_site.home.directory import Home
 from objstore_site.startup.facts import LiveCopy
 from objstore_site.system import privileges
+from storage_nodes.volumes.fingerprints import birth_ns
 
 # In the home, until a recovery has dealt with the copy.
 COPIED_FILE = "postgresql.copied"
 _MERGED = b"compared"
-_AT_FDCWD, _STATX_BTIME, _BTIME_OFFSET = -100, 0x800, 80
 # PostgreSQL creates its pid file within this time of the start that the file records.
 _START_S = 2
 
@@ -87,8 +85,4 @@ def set_aside(home: Home, label: str) -> Path:
 
 def _created(path: Path) -> int:
     """The file's time of birth, which no copy preserves; 0 if the file system has none."""
-    result, statx = ctypes.create_string_buffer(256), getattr(ctypes.CDLL(None), "statx", None)
-    if statx is None or statx(_AT_FDCWD, os.fsencode(path), 0, _STATX_BTIME, result):
-        return 0
-    is_known = struct.unpack_from("I", result)[0] & _STATX_BTIME
-    return int(struct.unpack_from("q", result, _BTIME_OFFSET)[0]) if is_known else 0
+    return birth_ns(path) // 10**9

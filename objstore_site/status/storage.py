@@ -6,6 +6,7 @@ from collections.abc import Collection, Iterator
 from typing import Any
 
 from objstore_core.base.wording import counted
+from objstore_core.jobs import instance
 from objstore_core.jobs.trusted_clock import ExpiryHold
 from objstore_site.status.report import Problem, Report, State
 from storage_nodes.cluster import replacement
@@ -113,6 +114,8 @@ def _degradation(cluster: dict[str, Any]) -> Iterator[Problem]:
 def _risks(cluster: dict[str, Any], *, is_complete: bool) -> Iterator[Problem]:
     if hold := ExpiryHold(**cluster["clock"]):
         yield Problem(State.WARNING, hold.problem, hold.fix)
+    if waiting := instance.OwnershipHold(**cluster["ownership"]):
+        yield Problem(State.WARNING, waiting.problem, instance.FIX)
     if _shares_disks(cluster):
         disks = counted(cluster["capacity"]["disks"], "physical disk")
         text = f"The drives share {disks}, and drives on the same disk fail together."

@@ -15,7 +15,7 @@ from objstore_core.base import clock
 from objstore_core.base.config import config
 from objstore_core.base.db.standbys import STANDBYS, Standbys
 from objstore_core.django_helpers import statements
-from objstore_core.jobs import feed_status, trusted_clock
+from objstore_core.jobs import feed_status, instance, trusted_clock
 from storage_nodes.cluster import default_policy, exposure, holds, survey
 from storage_nodes.cluster.capacity import is_full
 from storage_nodes.cluster.inventory import DRIVES, DriveView, drive_views
@@ -57,6 +57,7 @@ def status(*, scan: bool = False) -> dict[str, Any]:
         },
         "collection": holds.current().to_dict(),
         "clock": asdict(trusted_clock.hold()),
+        "ownership": asdict(instance.hold()),
         "feed": _feed(),
         "full": is_full(in_group(views, default), default.copies_fast, segment_size),
         "capacity": _capacity(views),

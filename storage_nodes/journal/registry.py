@@ -67,6 +67,9 @@ TABLES = (
     Table("daily_traffic", ignore=("requests", "bytes_in", "bytes_out")),
     Table("job_family", ignore=("last_slot", "changed")),
     Table("job_pause", secret=("detail",)),
+    Table("clock_state", ignore=("seen",)),
+    Table("store_instance"),
+    Table("outside_place", ignore=("checked", "reason")),
     Table("database_history", ignore=("position",)),
     Table("zone", "place"),
     Table(
@@ -173,7 +176,6 @@ EXEMPT = {
     "capacity_sample": "History only.",
     "cdn_purge": "After a rebuild, everything is purged.",
     "change": "The source of the journal.",
-    "clock_state": "A rebuilt store starts from the present time.",
     "database_disk": "Each host measures again within seconds.",
     "django_admin_log": "The audit table records the same actions.",
     "django_content_type": "Created by migrate.",

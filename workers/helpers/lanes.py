@@ -18,7 +18,7 @@ from objects.store import Store
 from objstore_core.base.errors import OperationAborted, TierUnavailable
 from objstore_core.base.io import deadline
 from objstore_core.django_helpers import statements
-from objstore_core.jobs import control
+from objstore_core.jobs import control, instance
 from objstore_core.jobs.catalogue import Family
 from objstore_core.jobs.enqueue import enqueue
 from objstore_core.jobs.models import FAILED, PAUSED, READY, Job
@@ -96,6 +96,7 @@ def coordinate(
 def _wait(cursor: dict[str, Any], failures: Callable[[str], list[str]]) -> Iterator[Step]:
     lanes = Job.objects.filter(id__in=cursor["lanes"])
     is_stuck = Q(state__in=[FAILED, PAUSED]) | Q(state=READY, attempts__gt=0) & ~Q(last_error="")
+    is_stuck |= Q(state=READY, last_error__contains=instance.COMMAND)
     if running := list(lanes.exclude(is_stuck)):
         done = sum(lane.done for lane in running)
         yield Step(done=done, cursor=cursor | {"polls": cursor["polls"] + 1})

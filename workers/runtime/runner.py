@@ -16,7 +16,7 @@ from django.db import Error, close_old_connections, connection
 
 from objstore_core.base import clock
 from objstore_core.base.config import config
-from objstore_core.base.errors import LeaseLost, OutdatedDatabase, StoreError
+from objstore_core.base.errors import LeaseLost, NotOwner, OutdatedDatabase, StoreError
 from objstore_core.base.observability import metrics
 from objstore_core.base.request_context import RequestContext, acting_as
 from objstore_core.jobs.lease import Lease
@@ -119,7 +119,7 @@ class _Run:
             self._save()
             kept = lease.release(after_s=why.after_s, error=why.reason, forgive=True)
             return _if(kept, "not yet")
-        except OutdatedDatabase as why:  # lasts until an operator acts, so it costs no attempt
+        except (OutdatedDatabase, NotOwner) as why:  # waiting for an operator costs no attempt
             self._save()
             return _if(lease.release(after_s=30.0, error=why.message, forgive=True), "not yet")
         except GiveUp as why:

@@ -63,6 +63,10 @@ BEGIN
     ELSIF the_family = 'scrub_metadata' THEN
         RETURN metadata_check_is_due()
             OR EXISTS (SELECT FROM job_family WHERE name = the_family AND interval_s IS NOT NULL);
+    ELSIF the_family = 'ownership' THEN
+        RETURN NOT EXISTS (SELECT FROM store_instance WHERE copy_reason <> '') AND (
+            EXISTS (SELECT FROM outside_place) OR EXISTS (SELECT FROM storage_class WHERE backend <> '')
+            OR EXISTS (SELECT FROM replication_link WHERE remote_id IS NOT NULL));
     ELSIF the_family = 'compress' THEN
         IF NOT EXISTS (SELECT FROM compression WHERE enabled) THEN
             RETURN false;

@@ -26,6 +26,7 @@ from objstore_core.base.config import config
 from objstore_core.base.db.pools import MISC
 from objstore_core.base.observability import metrics
 from objstore_core.django_helpers import statements
+from objstore_core.jobs import instance
 from objstore_core.jobs.catalogue import SCRUB_REMOTE
 from objstore_core.jobs.enqueue import enqueue
 
@@ -100,7 +101,7 @@ async def verify_blob(store: Store, copy: RemoteCopy, index: int) -> str:
     """Read one blob and return what is wrong with it. `TierUnavailable` if the tier is down."""
     tier = await open_tier(store, copy.tier_id)
     name, size = copies.blob(copy, index)
-    if not (problem := await tier.inspect(name, size)):
+    if not (problem := await tier.inspect(name, size)) and not await store.ask(instance.is_copy):
         await tier.set_permissions(name)
     return problem
 

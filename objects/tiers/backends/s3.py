@@ -2,6 +2,7 @@
 
 from __future__ import annotations
 
+from contextlib import suppress
 from types import SimpleNamespace
 from typing import Any
 
@@ -61,6 +62,17 @@ class TierS3Storage(S3Storage):  # type: ignore[misc]  # django-storages has no 
             if _status(error) == 404:
                 raise FileNotFoundError(f"{name} does not exist") from error
             raise
+
+    def save_only_version(self, name: str, content: File[bytes]) -> None:
+        """Overwrite a file, and delete its previous version where the bucket allows that."""
+        previous = None
+        with suppress(ClientError):
+            previous = self._client.head_object(**self._to_read(name)).get("VersionId")
+        self.save(name, content)
+        if previous not in (None, "null"):
+            with suppress(ClientError):
+                where = {"Bucket": self.bucket_name, "Key": self._key(name)}
+                self._client.delete_object(**where, VersionId=previous)
 
     def delete(self, name: str) -> None:
         """Delete every version. A plain DELETE would only add a delete marker, and free nothing.

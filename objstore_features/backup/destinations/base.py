@@ -2,13 +2,16 @@
 
 from __future__ import annotations
 
+import threading
 from abc import ABC, abstractmethod
 from collections.abc import Callable, Collection
 
+from objstore_core.base.errors import BackupError
 from objstore_features.backup import envelope
 
 # Called often during long work, which it may end by raising.
 Check = Callable[[], None]
+_OWNER_WAIT_S = 120
 
 
 class Destination(ABC):
@@ -47,6 +50,19 @@ class Destination(ABC):
     @abstractmethod
     def delete(self, name: str) -> None:
         """Delete a file if it exists."""
+
+    def require_owner(self) -> bool:
+        """Raises `NotOwner` in a copy of the store. False while another instance may object."""
+        return True
+
+    def wait_until_owner(self, check: Check) -> None:
+        """Wait until `require_owner` is true, which takes under a minute after a crash."""
+        for _ in range(_OWNER_WAIT_S):
+            if self.require_owner():
+                return
+            check()
+            threading.Event().wait(1)
+        raise BackupError(f"{self.description} cannot be claimed while the journal is behind.")
 
     def prepare(self) -> None:
         """Set up a destination that has not been used yet."""

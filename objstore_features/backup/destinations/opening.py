@@ -44,7 +44,9 @@ def find_backups(
     at the `nodes`: URLs of running node daemons or of `objstore rebuild --serve`.
     """
     if not uses_drives():
-        return closing(storage_destination(settings.read_copy()))
+        destination = storage_destination(settings.read_copy())
+        destination.is_writable = False  # only the database knows whether this is the owner
+        return closing(destination)
     drives: list[DriveFiles] = [*map(LocalDrive, paths), *map(OpenedDrive, opened)]
     clients = [NodeClient(url.strip()) for url in nodes]
     try:

@@ -12,20 +12,24 @@ from uuid import UUID
 from django.core.files.base import ContentFile
 from django.core.files.storage import FileSystemStorage, Storage
 
+from objects.tiers.backends import owner_file
 from objects.tiers.backends.opening import open_storage
 from objects.tiers.options import describe
 from objstore_core.base.config import Backups
 from objstore_core.base.errors import BackupDamaged, BackupError
 from objstore_core.base.io import deadline
+from objstore_core.jobs import instance
 from objstore_features.backup import envelope, scratch
 from objstore_features.backup.destinations.base import Destination
 from storage_nodes.formats.shard_name import BackupName
+from storage_nodes.ownership.places import CannotRecord, Place
 
 T = TypeVar("T")
 
 TIMEOUT_S = 300.0
 # Tells the destination from the empty mount point that is left when it is not mounted.
 _MARKER = "objstore-backups"
+_OWNER = "objstore-owner"
 
 
 class StorageDestination(Destination):
@@ -50,6 +54,23 @@ class StorageDestination(Destination):
             keys = ("host", "bucket_name", "azure_container", "root_path", "location")
             place = [str(self.options[key]) for key in keys if self.options.get(key)]
             self.description = " ".join([self.backend, *place])
+        self.place = _BackupPlace(self)
+
+    def require_owner(self) -> bool:
+        return self.place.require_owner()
+
+    def read_owner(self) -> str:
+        """The owner record; empty if the destination has none."""
+        self._require_present()
+        return self._call(lambda storage: owner_file.read(storage, self._path(_OWNER)))
+
+    def write_owner(self, text: str) -> None:
+        """Create or replace the owner record. Raises `CannotRecord` on write-once storage."""
+        try:
+            self._call(lambda storage: owner_file.write(storage, self._path(_OWNER), text))
+        except BackupError as error:
+            self.read_owner()  # raises if the destination is down
+            raise CannotRecord(error.message) from error
 
     def prepare(self) -> None:
         def mark(storage: Storage) -> None:
@@ -58,6 +79,7 @@ class StorageDestination(Destination):
             if not storage.exists(self.marker):
                 storage.save(self.marker, ContentFile(b"objstore database backups\n"))
 
+        instance.refuse_in_copy()
         self._call(mark)
 
     def names(self) -> Collection[str]:
@@ -83,6 +105,7 @@ class StorageDestination(Destination):
 
         self._is_present = False
         self._require_present()
+        self._require_settled()
         self._call(save)
 
     def get(self, name: str) -> bytes:
@@ -90,6 +113,7 @@ class StorageDestination(Destination):
         return self._call(lambda storage: self._read(storage, name))
 
     def delete(self, name: str) -> None:
+        self._require_settled()
         self._call(lambda storage: storage.delete(self._path(name)))
 
     def close(self) -> None:
@@ -106,6 +130,10 @@ class StorageDestination(Destination):
         except FileNotFoundError:
             raise BackupDamaged(f"The backup file {name} is missing.") from None
         return bytes(content)
+
+    def _require_settled(self) -> None:
+        if not self.require_owner():
+            raise BackupError(f"Another instance may still use {self.description}. Try again.")
 
     def _require_present(self) -> None:
         if not self._is_present and not self._call(lambda one: one.exists(self.marker)):
@@ -134,6 +162,18 @@ class StorageDestination(Destination):
             raise BackupError(
                 f"The backup destination {self.description} failed: {type(error).__name__}: {error}"
             ) from error
+
+
+class _BackupPlace(Place):
+    def __init__(self, destination: StorageDestination) -> None:
+        super().__init__(f"the backup destination {destination.description}")
+        self._destination = destination
+
+    def read(self) -> str:
+        return self._destination.read_owner()
+
+    def write(self, text: str) -> None:
+        self._destination.write_owner(text)
 
 
 def _describe_saved(backend: str, options: dict[str, Any]) -> str:

@@ -20,6 +20,7 @@ from objstore_core.base.errors import BackupDamaged, BackupError, ConfigurationE
 from objstore_core.base.settings import values
 from objstore_core.base.wording import counted
 from objstore_core.django_helpers.commands import ACTOR, Answer, NounCommand, Options, table
+from objstore_core.jobs import instance
 from objstore_core.tenants import audit
 from objstore_features.backup import (
     archiver,
@@ -152,9 +153,10 @@ class Command(NounCommand):
         restore.refuse_other_owner(servers_file(config().home))
         is_running = _status(options) is not None
         with _destination(options, is_running=is_running) as destination:
-            if not is_running:
+            if not is_running or new_copy.shares_backups(config()):
+                destination.is_writable = False
                 return self._verify(destination, options)
-            _refuse_in_copy()
+            destination.wait_until_owner(_never_stop)
             with (
                 primaries.connect() as primary,
                 primary.lock(maintenance.LOCK, _never_stop, base_backup.LOCK_WAIT_S) as is_held,
@@ -345,6 +347,5 @@ def _describe(result: restore.Restored) -> str:
 def _refuse_in_copy() -> None:
     if new_copy.shares_backups(config()):
         raise CommandError(
-            "This store is a copy, and would change the original's backups. If it replaces the"
-            " original, first run `objstore jobs resume --family backup`."
+            f"This store is a copy, and would change the original's backups. {instance.FIX}"
         )

@@ -18,7 +18,7 @@ from objstore_core.jobs.progress_bar import wait_with_progress
 from objstore_core.tenants import audit
 from objstore_site.failover import selection
 from objstore_site.failover.site import Site
-from objstore_site.home import membership
+from objstore_site.home import location, membership
 from objstore_site.hosts import commands, joining, proxy_config, service
 from objstore_site.status import durability
 from objstore_site.system.complaint import Complaint
@@ -28,6 +28,7 @@ from storage_nodes.maintenance.verify import command as verify_command
 from storage_nodes.maintenance.verify import text as verify_text
 from storage_nodes.models import Node
 from storage_nodes.node import added_drives
+from storage_nodes.ownership.drives import recognize
 from storage_nodes.policy import DEFAULT_GROUP
 from storage_nodes.volumes import system_disk
 
@@ -74,6 +75,12 @@ class Command(NounCommand):
                 help="failure domain; default: the host's name",
             )
         self.verb("members", service.members, "Show the hosts, the primary and standby lag.")
+        self.verb(
+            "take-ownership",
+            self.take_ownership,
+            "Let this copied or moved store change its tiers, replicas and backups, and fence the"
+            " former owner.",
+        )
         durability.declare(self)
         commands.declare(self)
         proxy_config.declare(self)
@@ -132,6 +139,10 @@ class Command(NounCommand):
 
     def status(self, options: Options) -> Answer:
         return service.status(options)
+
+    def take_ownership(self, options: Options) -> Answer:
+        answer: Answer = import_module("objstore_site.hosts.takeover").take_ownership(self, options)
+        return answer
 
     def verify(self, options: Options) -> Answer:
         """The metadata, unless the options narrow the run, and then the data."""
@@ -198,6 +209,8 @@ class Command(NounCommand):
             must_exist=True,
             group=options["group"],
         )
+        paths = map(Path, found.drives)
+        recognize({uuid: path for path in paths if (uuid := location.drive_of(path))})
         state = config().home / "nodes" / name
         state.mkdir(parents=True, exist_ok=True)
         for path in found.drives:

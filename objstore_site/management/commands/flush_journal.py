@@ -1,5 +1,6 @@
 """`manage.py flush_journal`: the last step of a clean stop, before the nodes end."""
 
+from importlib import import_module
 from typing import Any
 
 from django.core.management.base import CommandError
@@ -7,6 +8,7 @@ from django.core.management.base import CommandError
 from objstore_core.base.config import config
 from objstore_core.base.errors import StoreError
 from objstore_core.django_helpers.commands import StoreCommand
+from objstore_core.jobs.models import OutsidePlace
 from objstore_features.activity import daily
 from objstore_features.backup import archiver
 from objstore_features.backup.models import BackupState
@@ -32,3 +34,5 @@ class Command(StoreCommand):
                 archiver.archive_new_wal(lambda: None)
             except (StoreError, OSError) as error:
                 self.stderr.write(f"The last WAL was not archived: {error}")
+        if OutsidePlace.objects.exists():
+            import_module("objstore_site.hosts.takeover").record_stop()

@@ -59,9 +59,9 @@ SELECT result.*, place.id IS NULL, false
            WHEN one.key IN ('encryption', 'parts') AND v.encryption -> 'id' IS DISTINCT FROM t.encryption -> 'id'
                THEN place.id IS NOT NULL
            ELSE one.key = ANY (own.columns) OR one.key = 'is_null' AND NOT v.is_null END), '{}')
-      || CASE WHEN 'lock_until' = ANY (own.columns) AND seen.id IS NULL THEN merged_retention(ours, theirs, now())
-              WHEN 'lock_until' = ANY (own.columns) THEN successive_retention(theirs, ours, now())
-              WHEN 'lock_hold' = ANY (own.columns) THEN successive_retention(ours, theirs, now())
+      || CASE WHEN 'lock_until' = ANY (own.columns) AND seen.id IS NULL THEN merged_retention(ours, theirs, (SELECT trusted_time(now())))
+              WHEN 'lock_until' = ANY (own.columns) THEN successive_retention(theirs, ours, (SELECT trusted_time(now())))
+              WHEN 'lock_hold' = ANY (own.columns) THEN successive_retention(ours, theirs, (SELECT trusted_time(now())))
               ELSE '{}' END
       || CASE WHEN t.lock_hold AND NOT v.lock_hold AND NOT EXISTS (
                   SELECT FROM replaced_hold h WHERE h.id = t.id AND h.changed_at IS NOT DISTINCT FROM t.hold_changed_at)

@@ -1,7 +1,7 @@
 -- What both kinds of merge need to move versions. `versions_apply.sql` carries out the decisions.
 
 CREATE FUNCTION later.is_locked(hold boolean, until timestamptz) RETURNS boolean LANGUAGE sql STABLE
-    RETURN hold OR coalesce(until > now(), false);
+    RETURN hold OR coalesce(retention_holds(until), false);
 
 -- The versions to insert or replace, and whether they take the journal's extents.
 CREATE TEMP TABLE incoming (LIKE version) ON COMMIT DROP;

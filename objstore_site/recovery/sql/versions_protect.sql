@@ -7,7 +7,7 @@ SELECT t.*, true, true FROM later.version t
 INSERT INTO incoming
 SELECT result.*, false, false
   FROM version v JOIN later.version t USING (id),
-  jsonb_populate_record(NULL::version, to_jsonb(v) || successive_retention(to_jsonb(v), to_jsonb(t), now())
+  jsonb_populate_record(NULL::version, to_jsonb(v) || successive_retention(to_jsonb(v), to_jsonb(t), (SELECT trusted_time(now())))
       || CASE WHEN t.lock_hold THEN jsonb_build_object('lock_hold', true, 'hold_changed_at', t.hold_changed_at)
               ELSE '{}' END) result
  WHERE later.is_locked(t.lock_hold, t.lock_until)

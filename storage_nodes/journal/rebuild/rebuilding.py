@@ -30,6 +30,10 @@ from storage_nodes.node import keyfile
 # Runs in the rebuild's transaction once the tables are filled, while the journal is still staged.
 Finisher = Callable[[tables.Connection, history.History, Report], None]
 
+# Earlier releases did not journal the clock, so the time of their last change stands in.
+_SEED_CLOCK = """
+INSERT INTO clock_state (id, seen, jumps) VALUES (1, %s, '[]') ON CONFLICT DO NOTHING
+"""
 _ONE_SECRET = "SELECT id, secret FROM access_key ORDER BY id LIMIT 1"
 
 
@@ -113,6 +117,7 @@ def _fill(
     new_history.record_position(connection, told)
     report.gaps += new_history.missing_journal(connection, found, told)
     refuse_gaps(report.gaps, accept_gaps)
+    connection.execute(_SEED_CLOCK, [report.reached])
     pauses.restore(connection, report)
     directories.survey(found)
     reconciler = Reconciler(connection, found, report)

@@ -2,6 +2,7 @@
 
 import shutil
 from dataclasses import replace
+from datetime import timedelta
 from unittest.mock import Mock
 
 import pytest
@@ -10,10 +11,12 @@ from django.db.models.functions import Now
 
 from buckets import control, extra_drives
 from buckets import default_policy as policy_service
+from objstore_api.dashboard import attention
 from objstore_core.base import notices
 from objstore_core.base.config import config, override
 from objstore_core.base.errors import ConfigurationError, InvalidRequest, NodeUnreachable
-from objstore_core.jobs.models import JobFamily
+from objstore_core.jobs import instance
+from objstore_core.jobs.models import StoreInstance
 from objstore_core.tenants.models import Audit, Tenant
 from objstore_site.home.directory import Home
 from objstore_site.home.drives import remembered_drives
@@ -26,8 +29,10 @@ from objstore_site.startup.planning import Step
 from storage_nodes.cluster import default_policy, expansion, replacement
 from storage_nodes.models import DefaultPolicy, Drive, Node
 from storage_nodes.node import added_drives, one_drive
+from storage_nodes.node.identity import IDENTITY
 from storage_nodes.policy import policy
-from tests.support.commands import run
+from storage_nodes.volumes.fingerprints import birth_ns
+from tests.support.commands import run, run_json
 
 pytestmark = pytest.mark.django_db
 
@@ -182,16 +187,61 @@ def test_a_new_copy_leaves_the_originals_backups_alone_until_it_is_told(home):
 
     with override(backup={"destination": "/mnt/backups"}):
         prepare("a")
-        JobFamily.objects.all().delete()  # as a restore to an earlier time does
+        StoreInstance.objects.all().delete()
         prepare("a")
 
-    paused = sorted(JobFamily.objects.filter(paused=True).values_list("name", flat=True))
-    assert (paused, list(notices.read(home))) == (["backup", "backup_wal"], [notices.COPY])
-    with pytest.raises(CommandError, match="original's backups"):
-        run("backup", "create")
-    for name in paused:
-        run("jobs", "resume", "--family", name)
-    assert (notices.read(home), (home / notices.COPY_FILE).exists()) == ({}, False)
+        assert instance.hold().waiting == ["database backups"]
+        with pytest.raises(CommandError, match="original's backups"):
+            run("backup", "create")
+        for name in ("backup", "backup_wal"):
+            assert instance.is_copy()
+            run("jobs", "resume", "--family", name)
+    assert (instance.is_copy(), (home / notices.COPY_FILE).exists()) == (False, False)
+
+
+def replace_with_copy(path):
+    shutil.move(path, f"{path}.original")
+    shutil.copytree(f"{path}.original", path)
+
+
+@pytest.mark.parametrize("is_of_earlier_release", [False, True])
+def test_a_copy_at_the_same_path_waits_for_one_command(tmp_path, is_of_earlier_release):
+    prepare("a")
+    if is_of_earlier_release:
+        if not birth_ns(tmp_path):
+            pytest.skip("the file system has no birth times")
+        StoreInstance.objects.all().delete()
+        Drive.objects.update(last_seen=Now() - timedelta(minutes=1))
+    replace_with_copy("a")
+
+    with override(backup={"destination": "/mnt/backups"}):
+        prepare("a")
+        prepare("a")
+        assert run_json("cluster", "status")["ownership"]["waiting"] == ["database backups"]
+        assert instance.COMMAND in str(attention.health(None).findings)
+        instance.take_ownership("test")
+        prepare("a")
+        assert not instance.hold()
+
+
+def test_repairs_and_upgrades_do_not_make_a_store_a_copy():
+    with override(backup={"destination": "/mnt/backups"}):
+        prepare("a", "b")
+        replace_with_copy("a")
+        shutil.move(shutil.copy(f"b/{IDENTITY}", "renewed"), f"b/{IDENTITY}")
+        prepare("a", "b")
+        assert not instance.is_copy()
+        StoreInstance.objects.all().delete()
+        prepare("a", "b")
+        assert not instance.is_copy()
+
+
+def test_a_copy_that_shares_nothing_needs_no_command():
+    prepare("a")
+    replace_with_copy("a")
+    prepare("a")
+
+    assert not instance.is_copy()
 
 
 @pytest.fixture

@@ -8,10 +8,12 @@ from django.db.models import F
 
 from objstore_api.dashboard import attention
 from objstore_core.base import clock
+from objstore_core.django_helpers import statements
 from objstore_core.jobs import trusted_clock
 from objstore_core.jobs.models import ClockState, Job
 from objstore_features.backup import due
 from objstore_features.backup.models import Backup, BackupState
+from tests.support.in_process.tiered import mark_journaled
 from workers.handlers.housekeeping.reschedule import reschedule
 
 YEAR = timedelta(days=365)
@@ -50,6 +52,28 @@ def test_each_long_shutdown_is_believed_after_its_own_wait():
     assert hours_in_doubt() == 8
     run_for(10)
     assert trusted_clock.doubt_s() == 0
+
+
+def test_a_lost_row_does_not_end_the_hold():
+    move_clock(hours=48)
+    statements.changed("TRUNCATE clock_state")
+
+    assert hours_in_doubt() == 48
+    assert trusted_clock.hold()
+    assert trusted_clock.observe()
+
+
+@pytest.mark.parametrize(("idle_minutes", "entries"), [(1, 1), (30, 0)])
+def test_only_an_active_store_journals_its_readings(idle_minutes, entries):
+    mark_journaled()
+    ClockState.objects.update(journaled=F("seen") - timedelta(minutes=30))
+    copied = clock.now() - timedelta(minutes=idle_minutes)
+    statements.changed("UPDATE journal_state SET copied = %s", copied)
+    before = statements.one("SELECT count(*) FROM change")
+
+    run_for(3)
+
+    assert statements.one("SELECT count(*) FROM change") == before + entries
 
 
 def test_correcting_the_clock_ends_the_hold():

@@ -5,6 +5,7 @@ from __future__ import annotations
 from collections.abc import Iterator
 from typing import Any
 
+from objstore_core.jobs import instance
 from objstore_core.jobs.catalogue import CDN_PURGE, LONGEST_WAIT_S
 from objstore_core.jobs.step import NotYet, Step
 from objstore_features.cdn import purges
@@ -20,6 +21,7 @@ def cdn_purge(subject: str, cursor: Any, context: Context) -> Iterator[Step]:
     index, done = int(number), cursor or 0
     # The CDN is read for each batch, since an operator may change it.
     while (cdn := Cdn.objects.filter(name=name).first()) and index < len(cdn.urls):
+        instance.refuse_in_copy()
         try:
             sent = purges.send_batch(cdn, index)
         except PurgeFailed as error:

@@ -8,6 +8,7 @@ from importlib import import_module
 from typing import Any
 
 from buckets.configuration.notifications import BROKER_KINDS
+from objstore_core.jobs import instance
 from objstore_core.jobs.catalogue import DELIVER
 from objstore_core.jobs.step import NotYet, Step
 from objstore_features.events import dispatch, targets
@@ -22,6 +23,7 @@ def deliver(subject: str, cursor: Any, context: Context) -> Iterator[Step]:
     target = EventTarget.objects.filter(name=subject).first()
     if target is None:
         return
+    instance.refuse_in_copy()
     done = cursor or 0
     try:
         with closing(_send_due(target)) as batches:

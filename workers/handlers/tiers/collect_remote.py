@@ -17,6 +17,7 @@ from objects.tiers.registered import open_tier, remote_names
 from objstore_core.jobs.catalogue import COLLECT_REMOTE
 from objstore_core.jobs.step import Step
 from workers.helpers import lanes
+from workers.helpers.tier_place import TierPlace
 from workers.runtime.context import Context
 from workers.runtime.registry import handles
 
@@ -48,11 +49,13 @@ def _collect(tier_name: str, cursor: Any, context: Context) -> Iterator[Step]:
     if tier_name not in remote_names():
         return
     lanes.call(open_tier, tier_name)
+    place = TierPlace(tier_name)
     cursor = cursor if isinstance(cursor, dict) else {"done": 0, "after": str(_FIRST), "at": {}}
     for copy in _deletable(tier_name, UUID(cursor["after"]), context):
         index: int | None = cursor["at"].get(str(copy.id), 0)
         while index is not None:
             context.check()
+            place.require_settled()
             index = lanes.call(copies.delete_step, copy, index)
             if index is None:
                 cursor = {"done": cursor["done"] + 1, "after": str(copy.id), "at": {}}

@@ -16,10 +16,12 @@ from objects.models import RemoteCopy
 from objects.services.tiers import control, moves, upkeep
 from objects.tiers import transfers
 from objects.tiers.registered import remote_names
+from objstore_core.jobs import instance
 from objstore_core.jobs.catalogue import TRANSITION
 from objstore_core.jobs.step import Step
 from workers.helpers import lanes, moving
 from workers.helpers.moving import LOCAL
+from workers.helpers.tier_place import TierPlace
 from workers.runtime.context import Context
 from workers.runtime.registry import handles
 
@@ -39,7 +41,10 @@ def transition(subject: str, cursor: Any, context: Context) -> Iterator[Step]:
         is_remote = StorageClass.objects.filter(name=target).exclude(backend="").exists()
         tiers = (source, target) if is_remote else (source,)
         where, *values = _selection(source, target)
-        yield from moving.run_lane(TRANSITION, moves.transition, cursor, tiers, where, *values)
+        steps = moving.run_lane(TRANSITION, moves.transition, cursor, tiers, where, *values)
+        # From a tier to itself, versions get local copies, which a copy of the store needs too.
+        only_fetches = source == target and instance.is_copy()
+        yield from _as_owner(target, steps) if is_remote and not only_fetches else steps
         return
     if lanes.is_first_run(cursor, context):
         transfers.retry_now(TRANSITION.name)
@@ -52,6 +57,14 @@ def transition(subject: str, cursor: Any, context: Context) -> Iterator[Step]:
         routes = _routes()
     failures = partial(moving.failures_since, TRANSITION)
     yield from lanes.coordinate(TRANSITION, routes, cursor, context, failures=failures)
+
+
+def _as_owner(tier_name: str, steps: Iterator[Step]) -> Iterator[Step]:
+    place = TierPlace(tier_name)
+    place.require_owner()
+    for step in steps:
+        yield step
+        place.require_owner()
 
 
 def _queue_locked_versions(tier_name: str) -> Iterator[Step]:

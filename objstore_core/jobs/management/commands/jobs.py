@@ -17,7 +17,7 @@ from objstore_core.django_helpers.commands import (
     Options,
     number,
 )
-from objstore_core.jobs import control, passes, queries
+from objstore_core.jobs import control, instance, passes, queries
 from objstore_core.jobs.catalogue import FAMILIES
 from objstore_core.jobs.models import STATES, Job, JobDone, JobFamily
 from objstore_core.jobs.progress_bar import wait_with_progress
@@ -121,6 +121,8 @@ class Command(NounCommand):
             control.pause_family(family, ACTOR)
         if verb == "resume":
             control.resume_family(family, ACTOR)
+            if family in instance.waiting_job_types():
+                self.stderr.write(f"{instance.hold().problem} {instance.FIX}")
         if verb in ("pause", "resume"):
             return {"verb": verb, "family": family, "paused": verb == "pause"}
         of_family = Job.objects.filter(family=family, state__in=states).values_list("id", flat=True)

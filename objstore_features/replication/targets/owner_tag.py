@@ -1,0 +1,70 @@
+"""The owner record of a remote bucket. It is a bucket tag, so that it appears in no listing."""
+
+from __future__ import annotations
+
+from contextlib import suppress
+from html import escape
+from xml.etree import ElementTree
+
+from objstore_core.base.errors import NoSuchKey
+from objstore_core.base.io import bridge
+from objstore_features.replication.errors import Refused
+from objstore_features.replication.models import Remote
+from objstore_features.replication.targets.http import RemoteBucket
+from storage_nodes.ownership.places import CannotRecord, Place
+from storage_nodes.ownership.record import record_name
+
+_TAGGING = {"tagging": ""}
+
+
+class ReplicaPlace(Place):
+    """Raises `Unavailable` if the remote is down."""
+
+    # A tenant may control the bucket.
+    is_trusted = False
+    # Two stores that replicate to each other would never become idle.
+    follows_database = False
+
+    def __init__(self, remote: Remote, bucket: str) -> None:
+        super().__init__(f"the replica {remote.name}/{bucket}")
+        self._remote, self._bucket = remote, bucket
+
+    def read(self) -> str:
+        return self._exchange(None)
+
+    def write(self, text: str) -> None:
+        self._exchange(text)
+
+    def _exchange(self, new: str | None) -> str:
+        http, name = RemoteBucket(self._remote, self._bucket, 0), record_name()
+        try:
+            tags = bridge.run(_get_tags(http))
+            if new is not None:
+                bridge.run(http.put_document("", _TAGGING, _document(tags | {name: new})))
+            return tags.get(name, "")
+        except (Refused, NoSuchKey) as error:
+            raise CannotRecord(f"Its bucket tags cannot be used. {error}") from error
+        finally:
+            bridge.run(http.close())
+
+
+async def _get_tags(http: RemoteBucket) -> dict[str, str]:
+    try:
+        _, document = await http.request("GET", "", _TAGGING)
+    except Refused as error:
+        if "NoSuchTagSet" in str(error):
+            return {}
+        raise
+    with suppress(ElementTree.ParseError):
+        if (root := ElementTree.fromstring(document)).tag.endswith("Tagging"):
+            tags = root.iterfind(".//{*}Tag")
+            return {tag.findtext("{*}Key", ""): tag.findtext("{*}Value", "") for tag in tags}
+    raise Refused("The remote's answer is not a set of tags.")
+
+
+def _document(tags: dict[str, str]) -> str:
+    listed = "".join(
+        f"<Tag><Key>{escape(key)}</Key><Value>{escape(value)}</Value></Tag>"
+        for key, value in tags.items()
+    )
+    return f"<Tagging><TagSet>{listed}</TagSet></Tagging>"

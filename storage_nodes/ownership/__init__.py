@@ -1,0 +1,1 @@
+"""Which instance of a store may change its tiers, replicas and backups."""

@@ -1,0 +1,171 @@
+"""An owner record lets a store's successors change a place, and stops its snapshots."""
+
+from contextlib import contextmanager
+from dataclasses import replace
+from pathlib import Path
+from uuid import UUID
+
+import pytest
+from django.db import transaction
+
+from objstore_core.base.config import config
+from objstore_core.base.errors import NotOwner, TierUnavailable
+from objstore_core.django_helpers import statements
+from objstore_core.jobs import instance
+from objstore_features.backup.destinations.storage import StorageDestination
+from storage_nodes.ownership import places
+from storage_nodes.ownership.record import OwnerRecord, Phase
+from tests.support.in_process.tiered import mark_journaled
+
+pytestmark = pytest.mark.django_db
+
+
+class MemoryPlace(places.Place):
+    text, is_down = "", False
+
+    def read(self):
+        if self.is_down:
+            raise TierUnavailable()
+        return self.text
+
+    def write(self, text):
+        self.text = text
+
+
+@pytest.fixture
+def place(monkeypatch):
+    monkeypatch.setattr(places, "CHECK_VALID_S", 0)
+    mark_journaled()
+    restart()
+    place = MemoryPlace("the tier COLD")
+    assert place.renew()
+    return place
+
+
+def restart():
+    return statements.one("SELECT id FROM history_begin('start')")
+
+
+@contextmanager
+def other_instance():
+    """The database forgets what happens in the block, and the place does not."""
+    with transaction.atomic():
+        yield
+        transaction.set_rollback(True)
+
+
+def assert_refused(place):
+    before = place.text
+    with pytest.raises(NotOwner, match="take-ownership"):
+        place.renew()
+    assert place.text == before
+
+
+def test_a_start_after_a_clean_stop_goes_on_at_once(place):
+    place.renew(Phase.STOPPED)
+    restart()
+
+    assert place.renew()
+
+
+def test_a_start_after_a_crash_waits_even_if_it_is_stopped_meanwhile(place, monkeypatch):
+    restart()
+    assert not place.renew()
+    place.renew(Phase.STOPPED)
+    restart()
+    assert not place.renew()
+    monkeypatch.setattr(places, "CLAIM_WAIT_S", 0)
+    assert place.renew()
+
+
+def test_a_record_never_names_a_history_that_a_rebuild_would_lack(place):
+    before = place.text
+    restart()
+    mark_journaled(False)
+
+    assert (place.renew(), place.text) == (False, before)
+
+
+@pytest.mark.parametrize(
+    "later", ["SELECT history_begin('start')", "UPDATE database_history SET position = 9"]
+)
+def test_an_older_snapshot_is_a_copy(place, later):
+    with other_instance():
+        statements.changed(later)
+        place.renew(Phase.STOPPED)
+    restart()
+
+    assert_refused(place)
+    assert instance.is_copy()
+
+
+def test_a_running_original_rejects_the_claim_of_its_snapshot(place):
+    with other_instance():
+        snapshot = restart()
+        assert not place.renew()
+
+    assert place.renew()
+    assert place.renew()
+    statements.changed("UPDATE database_history SET id = %s WHERE id = %s", snapshot, restart())
+    assert_refused(place)
+
+
+@pytest.mark.parametrize("is_trusted", [True, False])
+def test_a_takeover_outlasts_an_outage_and_fences_the_former_owner(place, is_trusted):
+    place.is_trusted = is_trusted
+    with other_instance():
+        restart()
+        instance.take_ownership("test")
+        place.is_down = True
+        with pytest.raises(TierUnavailable):
+            place.renew()
+        place.is_down = False
+        assert place.renew()
+
+    assert_refused(place)
+    assert instance.is_copy() == is_trusted
+    place.text = ""
+    assert_refused(place)
+
+
+def test_an_outdated_database_is_not_taken_for_a_copy(place, monkeypatch):
+    place.text = OwnerRecord(history=UUID(int=7), position=1, written_s=0).encode()
+    monkeypatch.setattr(places.holds, "may_collect", lambda: False)
+
+    with pytest.raises(NotOwner):
+        place.renew()
+    assert not instance.is_copy()
+
+
+def test_a_damaged_record_holds_its_place_until_the_command(place):
+    place.text = place.text.replace("running", "stopped")
+
+    assert_refused(place)
+    assert instance.hold().waiting == ["changes to the tier COLD"]
+    instance.take_ownership("test")
+    assert place.renew()
+    assert not instance.hold()
+
+
+def test_a_former_owner_only_reads_its_backups(place, tmp_path):
+    backups = StorageDestination(replace(config().backup, destination=str(tmp_path)), UUID(int=1))
+    backups.prepare()
+    backups.put("one.bak", b"kept")
+    with other_instance():
+        restart()
+        instance.take_ownership("test")
+        backups.place.renew()
+
+    with pytest.raises(NotOwner):
+        backups.delete("one.bak")
+    with pytest.raises(NotOwner):
+        backups.put("one.bak", b"other")
+    assert backups.get("one.bak") == b"kept"
+
+
+def test_the_golden_record_is_read_and_written():
+    text = (Path(__file__).parents[2] / "golden/owner-1.txt").read_text().strip()
+    record = OwnerRecord.decode(text)
+
+    assert (record.history.int, record.position, record.rejected) == (7, 812, ("8899aabb",))
+    assert record.encode() == text
