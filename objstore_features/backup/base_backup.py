@@ -31,6 +31,7 @@ from objstore_features.backup.postgres import primary as primaries
 from objstore_features.backup.postgres import programs
 from objstore_features.backup.postgres.primary import Primary
 from objstore_features.backup.settings import effective, saved
+from storage_nodes.cluster import holds
 
 LOCK_WAIT_S = 3600.0
 # The first checkpoint may take long on a busy server.
@@ -68,6 +69,8 @@ def create(check: Check, *, is_scheduled: bool = False) -> Entry:
 
 
 def _create(primary: Primary, check: Check, *, is_scheduled: bool) -> Entry:
+    if damage := holds.current().damage:
+        raise BackupError(f"A damaged database is not backed up. {damage}")
     state = BackupState.load()
     timeline = primary.history()[-1].timeline
     if is_scheduled and not state.destination and (others := primary.other_databases()):

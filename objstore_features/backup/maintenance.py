@@ -9,7 +9,11 @@ from django.db import transaction
 from django.db.models.functions import Now
 
 from objstore_core.base.errors import BackupDamaged
+from objstore_core.django_helpers import statements
 from objstore_core.jobs import trusted_clock
+from objstore_core.jobs.catalogue import SCRUB_METADATA
+from objstore_core.jobs.enqueue import enqueue
+from objstore_core.jobs.models import Job
 from objstore_features.backup import catalog as catalogs
 from objstore_features.backup import envelope, names, retention
 from objstore_features.backup.catalog import Catalog, Entry
@@ -21,6 +25,12 @@ from storage_nodes.cluster import holds
 
 # Held by whoever writes, tests or deletes base backups.
 LOCK = "base"
+# A comparison says nothing about the database that a rebuild has replaced.
+_IS_COMPARED = """
+SELECT true FROM metadata_check, unnest(%s::timestamptz[]) AS finished
+ WHERE finished <= compared AND NOT EXISTS (
+     SELECT FROM database_history WHERE cause = 'rebuild' AND began BETWEEN finished AND compared)
+"""
 
 
 def run(primary: Primary, destination: Destination, check: Check) -> Catalog:
@@ -31,6 +41,10 @@ def run(primary: Primary, destination: Destination, check: Check) -> Catalog:
     now, settings = primary.now(), effective()
     settings = replace(settings, keep_s=settings.keep_s + round(trusted_clock.doubt_s()))
     expired = retention.expired(catalog, settings, now, state.chain)
+    if not _has_checked_successor(catalog, set(expired)):
+        expired = []
+        if holds.may_collect() and not Job.objects.filter(family=SCRUB_METADATA.name).exists():
+            enqueue(SCRUB_METADATA, detail={"full": True})
     # The proof that a backup is the last good one may be on a drive that is away.
     is_proven = any(entry.state == catalogs.VERIFIED for entry in catalog.entries)
     # A database that is behind its drives would expire the backups of the newer one.
@@ -72,6 +86,15 @@ def delete_unfinished(destination: Destination) -> None:
     for name, owner in owners.items():
         if owner not in finished and not destination.unreachable:
             destination.delete(name)
+
+
+def _has_checked_successor(catalog: Catalog, expired: set[str]) -> bool:
+    """If a good backup would go: whether one stays after which the database matched the journal."""
+    if not any(one.has_ever_passed and names.info(one.id) in expired for one in catalog.entries):
+        return True
+    kept = [one for one in catalog.entries if names.info(one.id) not in expired]
+    times = [one.manifest.finished for one in kept if one.state == catalogs.VERIFIED]
+    return bool(statements.one(_IS_COMPARED, times))
 
 
 def _live_chain(entry: Entry, state: BackupState) -> str:

@@ -6,20 +6,12 @@ from datetime import datetime
 
 from objstore_core.base import clock
 from objstore_core.base.db.conninfo import Connection
+from objstore_core.base.db.damage import DatabaseDamaged
 from objstore_core.base.errors import BackupDamaged
 from objstore_features.backup import catalog, names
 from objstore_features.backup.destinations.base import Check, Destination
 from objstore_features.backup.postgres import recovery
-
-# Sequential scans, so that every page of the tables that locate the data is read and checked.
-_QUERIES = (
-    "SET enable_indexscan = off",
-    "SET enable_indexonlyscan = off",
-    "SET enable_bitmapscan = off",
-    "SELECT count(*) FROM bucket",
-    "SELECT count(*) FROM segment",
-    "SELECT count(*) FROM extent",
-)
+from storage_nodes.journal.checking import pages
 
 
 def run(
@@ -44,8 +36,7 @@ def run(
         with recovery.recovered(destination, entry, check, to=to) as connection:
             if marker is not None:
                 _require_marker(connection, marker)
-            for query in _QUERIES:
-                connection.execute(query)
+            _require_intact(connection, check)
             versions = int(connection.execute("SELECT count(*) FROM version").fetchall()[0][0])
     except BackupDamaged as error:
         if replay_all:
@@ -59,6 +50,14 @@ def run(
         raise
     _record(destination, entry.id, "")
     return versions
+
+
+def _require_intact(connection: Connection, check: Check) -> None:
+    """What can be repaired in this copy is repaired after a real restore too."""
+    try:
+        pages.verify(connection, pace=check)
+    except DatabaseDamaged as error:
+        raise BackupDamaged(f"The database in the backup is damaged. {error}") from None
 
 
 def _require_marker(connection: Connection, marker: datetime) -> None:

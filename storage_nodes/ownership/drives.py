@@ -2,6 +2,7 @@
 
 from __future__ import annotations
 
+import os
 from collections.abc import Mapping
 from contextlib import suppress
 from pathlib import Path
@@ -11,12 +12,13 @@ from django.db import transaction
 from objstore_core.django_helpers import statements
 from objstore_core.jobs import instance
 from objstore_core.jobs.models import StoreInstance
+from storage_nodes.formats.shard_name import JOURNAL
 from storage_nodes.node.identity import IDENTITY
 from storage_nodes.volumes import fingerprints
 from storage_nodes.volumes.fingerprints import Fingerprint
 
 # Two, so that a drive is still recognized after one was repaired.
-_ANCHORS = (IDENTITY, "journal")
+_ANCHORS = (IDENTITY, JOURNAL)
 _COPIED = "This store was copied or moved: its drives are not the files that it last ran on."
 _LAST_SEEN_NS = """
 SELECT extract(epoch FROM max(greatest(d.last_seen, n.last_seen))) * 1e9
@@ -41,6 +43,9 @@ def recognize(paths: Mapping[str, Path]) -> None:
 
 
 def _anchors(drive: Path) -> Anchors:
+    with suppress(OSError):
+        if drive.joinpath(IDENTITY).stat().st_uid == os.geteuid():
+            (drive / JOURNAL).mkdir(0o700)  # a new drive has none yet
     found = {}
     for name in _ANCHORS:
         with suppress(OSError):

@@ -12,9 +12,11 @@ from objstore_core.base import clock
 from objstore_core.base.config import config, override
 from objstore_core.base.crypto import key_file
 from objstore_core.base.observability import metrics
+from objstore_core.jobs.models import Job
 from objstore_features.backup import maintenance, names, status
 from objstore_features.backup.destinations.storage import StorageDestination
 from objstore_features.backup.models import BackupState
+from storage_nodes.models import MetadataCheck
 from tests.support.backups import Memory, at
 from tests.support.holds import held
 from workers.helpers.backups import run_round
@@ -88,6 +90,19 @@ def test_a_database_that_is_behind_its_drives_expires_no_backup(kept):
     def remaining():
         return [entry.id for entry in maintenance.run(primary, kept, lambda: None).entries]
 
+    MetadataCheck.objects.create(single=True, compared=at(2))
     with held():
         assert remaining() == ids
     assert remaining() == ids[1:]
+
+
+def test_a_backup_replaces_another_only_after_a_comparison_with_the_journal(kept):
+    kept.backup(0)
+    kept.backup(2)
+    primary = SimpleNamespace(now=lambda: at(24 * 10))
+    MetadataCheck.objects.create(single=True, compared=at(1))
+
+    assert len(maintenance.run(primary, kept, lambda: None).entries) == 2
+    assert Job.objects.filter(family="scrub_metadata").exists()
+    MetadataCheck.objects.update(compared=at(3))
+    assert len(maintenance.run(primary, kept, lambda: None).entries) == 1

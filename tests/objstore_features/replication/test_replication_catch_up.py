@@ -9,12 +9,14 @@ from django.core.management import CommandError, call_command
 from django.db.models import F
 
 from objstore_core.base import clock
+from objstore_core.base.errors import NotOwner
 from objstore_core.django_helpers import statements
-from objstore_core.jobs.models import Job
+from objstore_core.jobs.models import Job, StoreInstance
 from objstore_core.jobs.step import NotYet
 from objstore_features.replication.formats.manifest import HISTORY_HEADER
 from objstore_features.replication.models import Link, Tombstone, Transfer
 from objstore_features.replication.transfers import links
+from tests.support.commands import run_json
 from tests.support.front import error, serving, to_site
 from tests.support.in_process.replicating import DELETES, link, own_remote, run, versions
 from workers.handlers.replicas.replication_catch_up import replication_catch_up
@@ -274,3 +276,19 @@ def test_a_repair_returns_a_deleted_original_only_when_asked_to_undelete(api, s3
 def test_a_time_that_would_compare_nothing_or_everything_is_refused(since):
     with pytest.raises(CommandError, match="expected a past time"):
         call_command("replication", "verify", "--since", since)
+
+
+def test_a_bucket_tag_fences_the_former_owner_of_a_replica(api, s3, front):
+    pair, tag = Pair(api, s3, front), {"Key": "team", "Value": "a"}
+    s3.put_bucket_tagging(Bucket=pair.target, Tagging={"TagSet": [tag]})
+    assert len(run_json("cluster", "take-ownership")["fenced"]) == 1
+    # The former owner knows of neither the takeover nor its history.
+    StoreInstance.objects.all().delete()
+    statements.changed("DELETE FROM database_history")
+    pair.put("key")
+
+    with pytest.raises(NotOwner):
+        run(pair.source)
+
+    assert not versions(pair.target).exists()
+    assert tag in s3.get_bucket_tagging(Bucket=pair.target)["TagSet"]

@@ -5,11 +5,15 @@ from dataclasses import replace
 
 import pytest
 
+from objstore_core.base.config import config
+from storage_nodes.node import keyfile
+
 
 @pytest.fixture(scope="module")
 def site(module_database):
     # A conftest may be loaded before Django is set up, and models need that.
     with importlib.import_module("tests.support.in_process.site").running_site() as running:
+        keyfile.load_or_create(config().nodes.key_file)  # owner records are named after the store
         yield running
 
 

@@ -10,6 +10,8 @@ from buckets.models import Bucket
 from objstore_core.base import clock
 from objstore_core.base.config import config
 from objstore_core.django_helpers import statements
+from objstore_core.jobs import instance
+from objstore_core.jobs.models import ClockState
 from objstore_core.tenants import accounts, credentials
 from objstore_core.tenants.models import AccessKey, AccountUser, Tenant
 from objstore_features.events.models import EventTarget
@@ -260,3 +262,17 @@ def test_revoked_ssh_keys_stay_revoked_and_host_keys_stay(copy):
     assert copy.column("SELECT root FROM ssh_key WHERE NOT revoked") == ["narrow"]
     secrets = "SELECT md5(secret) FROM ssh_host_key ORDER BY id"
     assert copy.sql(secrets) == statements.rows(secrets)
+
+
+def test_a_restore_keeps_the_trusted_time_its_locks_and_that_the_store_is_a_copy(source, copy):
+    bucket = source.bucket("Enabled")
+    copy.fork()
+    ClockState.objects.create(id=1, seen=clock.now() - timedelta(days=365))
+    instance.mark_copy("It is a copy.", 0)
+    source.do(bucket, "put", "key", b"1")
+    change(source, bucket, "key", retention("COMPLIANCE", -300))
+
+    copy.restore()
+
+    assert copy.versions() == [("key", 1)]
+    assert copy.column("SELECT copy_reason FROM store_instance") == ["It is a copy."]

@@ -1,12 +1,15 @@
 """What an operator paused or set stays so after a rebuild."""
 
+from datetime import timedelta
+
 import pytest
 
+from objstore_core.base import clock
 from objstore_core.django_helpers import statements
-from objstore_core.jobs import control
+from objstore_core.jobs import control, trusted_clock
 from objstore_core.jobs.catalogue import DRAIN
 from objstore_core.jobs.enqueue import enqueue
-from objstore_core.jobs.models import Job, JobFamily
+from objstore_core.jobs.models import ClockState, Job, JobFamily
 from tests.support import session
 from tests.support.journals import copy_changes
 from tests.support.rebuilding import take_snapshot
@@ -45,3 +48,17 @@ def test_pauses_and_settings_survive(source, save):
         enqueue(DRAIN, 1)
         restored = Job.objects.get(family="drain")
         assert (restored.subject, restored.state, restored.detail) == ("1", "paused", {"drive": 1})
+
+
+@pytest.mark.parametrize("was_observed", [False, True])
+def test_changes_under_a_wrong_clock_do_not_make_a_rebuild_trust_it(source, was_observed):
+    ClockState.objects.create(id=1, seen=clock.now() - timedelta(days=365))
+    if was_observed:
+        trusted_clock.observe()
+    control.pause_family("scrub")
+    copy_changes()
+
+    source.rebuild()
+
+    with session.pointed_at(source.target):
+        assert round(trusted_clock.doubt_s() / 86_400) == 365
