@@ -16,8 +16,8 @@ NOT_COMPARED = {name: set(table.ignore) for name, table in BY_NAME.items()} | {
     "extent": {"id"},
     "usage": {"folded_at"},
 }
-# Every recovery adds a history of its own.
-TABLES = (*(name for name in BY_NAME if name != "database_history"), "usage")
+# Every recovery adds a history of its own, and a reading of the clock if there was none.
+TABLES = (*(name for name in BY_NAME if name not in ("database_history", "clock_state")), "usage")
 
 
 def rows(url: str, tables: Iterable[str] = TABLES) -> dict[str, list[dict[str, Any]]]:

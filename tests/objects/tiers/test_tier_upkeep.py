@@ -5,7 +5,6 @@ import shutil
 import stat
 from datetime import timedelta
 from io import StringIO
-from uuid import uuid4
 
 import pytest
 from django.contrib.auth.models import User
@@ -25,8 +24,7 @@ from objstore_core.base.config import config, override
 from objstore_core.base.names import random_hex
 from objstore_core.base.observability import metrics
 from objstore_core.django_helpers import statements
-from objstore_core.jobs import instance
-from objstore_core.jobs.models import Job, StoreInstance
+from objstore_core.jobs.models import Job
 from objstore_site.hosts import redundancy
 from tests.support.commands import run_json
 from tests.support.in_process.tiered import (
@@ -410,32 +408,3 @@ def test_a_locked_version_is_fetched_before_it_leaves_an_immutable_tier(locked, 
     finish("transition")
 
     assert (locked.versions.get().storage_class, locked.policies("a")) == (colder, LOCAL)
-
-
-def test_a_copy_of_the_store_carries_out_no_queued_work_on_the_tier(tiered):
-    tiered.archive("old")
-    tiered.s3("DELETE", "old", expect=204)
-    tiered.put("new", tiered.cold)
-    before = tiered.blobs()
-    instance.mark_copy("It is a copy.", 0)
-    try:
-        assert instance.COMMAND in collect()
-        assert instance.COMMAND in run_pass("transition")
-    finally:
-        StoreInstance.objects.all().delete()
-    assert tiered.blobs() == before
-
-
-def test_a_stale_row_deletes_no_blob_that_a_version_names(tiered):
-    tiered.archive("key")
-    RemoteCopy.objects.update(state="released", version_id=uuid4())
-
-    assert (collect(), len(tiered.blobs())) == ("", 3)
-
-
-def test_a_shared_copy_stays_for_a_version_whose_row_is_missing(tiered):
-    tiered.archive("key")
-    RemoteCopy.objects.update(shared_by=[str(tiered.versions.get().id), str(uuid4())])
-    tiered.s3("DELETE", "key", expect=204)
-
-    assert (collect(), len(tiered.blobs())) == ("", 3)

@@ -99,6 +99,7 @@ def test_a_database_that_is_behind_its_drives_expires_no_backup(kept):
 def test_a_backup_replaces_another_only_after_a_comparison_with_the_journal(kept):
     kept.backup(0)
     kept.backup(2)
+    kept.wal(0, 1, 2)
     primary = SimpleNamespace(now=lambda: at(24 * 10))
     MetadataCheck.objects.create(single=True, compared=at(1))
 

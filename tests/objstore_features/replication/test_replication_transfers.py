@@ -275,7 +275,7 @@ def test_an_answer_without_end_fails_its_own_key_only(
 
 
 def test_many_unavailable_objects_do_not_starve_the_rest(s3, versioned, target, front):
-    front.misbehave(lambda call: call.key != "good", lambda _: error(503))
+    front.misbehave(lambda call: call.method == "POST" and call.key != "good", lambda _: error(503))
     for key in (*map(str, range(70)), "good"):
         s3.put_object(Bucket=versioned, Key=key, Body=b"x")
     for _ in range(3):
@@ -302,7 +302,7 @@ def test_the_buckets_of_a_stalled_remote_take_turns_on_few_threads(
     else:
         monkeypatch.setattr(admission, "SLOW_S", 0)
     released = threading.Event()
-    front.answer = lambda call: released.wait(120) and front.forward(call)
+    front.misbehave(lambda call: call.key, lambda call: released.wait(120) and front.forward(call))
 
     with ExitStack() as stack:
         stack.enter_context(configuration.override(jobs={"external_threads": 4}))

@@ -25,6 +25,8 @@ def replicate(subject: str, cursor: Any, context: Context) -> Iterator[Step]:
         return
     done = cursor or 0
     total = done + link.transfer_set.count()
+    if total == done:
+        return
     principal = Principal.of_link(link)
     place = ReplicaPlace(link.remote, link.target_bucket) if link.remote else None
     try:
