@@ -11,6 +11,9 @@ from buckets.default_policy import apply_setting, will_gain_redundancy
 from objstore_core.base.config import Config
 from objstore_core.base.namespace import JOINED_FILE
 from objstore_core.jobs import instance, trusted_clock
+from objstore_core.jobs.catalogue import OWNERSHIP
+from objstore_core.jobs.enqueue import enqueue
+from objstore_core.jobs.models import OutsidePlace
 from objstore_core.tenants.keyring import keyring
 from objstore_features.namespace.directory import tables
 from objstore_features.namespace.models import Namespace
@@ -96,6 +99,8 @@ class Provisioning:
         instance.forget_harmless_copy()
         if hold := instance.hold():
             self._say(f"{hold.problem} {instance.FIX}")
+        elif OutsidePlace.objects.exists():
+            enqueue(OWNERSHIP)  # until it has run, a snapshot of the stopped store could come first
 
     def _prepare_credentials(self, current: Config, home: Home) -> None:
         if membership.has_joined(current.home):

@@ -166,6 +166,11 @@ class Place(ABC):
         raise NotOwner(f"{reason} {instance.FIX}")
 
 
+def is_history_journaled() -> bool:
+    """Whether records can name the running history, as they can seconds after a start."""
+    return _present()[1]
+
+
 def _present() -> tuple[OwnerRecord | None, bool]:
     """The record of the running history, if that has begun, and whether the journal has it."""
     for history, position, now_s, is_journaled in statements.rows(_PRESENT):

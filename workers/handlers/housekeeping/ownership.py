@@ -9,7 +9,8 @@ from typing import Any
 from objstore_core.base.io import deadline
 from objstore_core.jobs.catalogue import OWNERSHIP
 from objstore_core.jobs.models import OutsidePlace
-from objstore_core.jobs.step import Step
+from objstore_core.jobs.step import NotYet, Step
+from storage_nodes.ownership.places import is_history_journaled
 from workers.helpers import lanes
 from workers.runtime import stopping
 from workers.runtime.context import Context
@@ -21,6 +22,8 @@ def ownership(subject: str, cursor: Any, context: Context) -> Iterator[Step]:
     """An outage does not fail it: it must not back off, and the place's own jobs report that."""
     outside = import_module("workers.helpers.outside")
     if subject:
+        if not is_history_journaled():
+            raise NotYet("waiting for the journal", after_s=1)
         with deadline.cut_short_when(stopping.is_requested):
             for done, _ in enumerate(outside.renew(subject), 1):
                 yield Step(done=done)
