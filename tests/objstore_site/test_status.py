@@ -19,6 +19,7 @@ def cluster():
             "reason": "No standby confirms.",
         },
         "clock": {"jump_s": 0, "wait_s": 0},
+        "ownership": {"reason": "", "waiting": []},
         "collection": {"drives_ahead": [], "drives_unverified": [], "refuses_requests": False},
         "feed": {"journal_lag_s": 0.0},
         "full": False,
@@ -51,6 +52,7 @@ def report_of(cluster, serving=SERVING):
         ("observed", {"fresh": False}, "degraded", 3, "dispatcher"),
         ("feed", {"journal_lag_s": 900}, "degraded", 3, "900 s behind"),
         ("clock", {"jump_s": 259_200, "wait_s": 600}, "warning", 0, "clock skipped 3 days"),
+        ("ownership", {"waiting": ["CDN purges"]}, "warning", 0, "waits: CDN purges"),
         ("collection", {"drives_ahead": [2]}, "degraded", 3, "objstore reconcile"),
         (
             "collection",
