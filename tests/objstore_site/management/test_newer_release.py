@@ -1,0 +1,28 @@
+"""An older release leaves the database of a newer one alone."""
+
+import pytest
+from django.core.management.base import CommandError
+
+from objstore_core.base.errors import ConfigurationError
+from objstore_core.django_helpers import statements
+from objstore_site.schema import migrating
+from tests.support.commands import run
+
+pytestmark = pytest.mark.django_db
+
+
+@pytest.mark.parametrize(
+    "sign",
+    [
+        "COMMENT ON FUNCTION functions_version IS '0.100.0'",
+        "INSERT INTO django_migrations (app, name, applied) VALUES ('objects', '9999_next', now())",
+    ],
+)
+def test_a_start_and_a_migration_are_refused(sign):
+    migrating.migrate()
+    statements.changed(sign)
+
+    with pytest.raises(ConfigurationError, match="newer release"):
+        migrating.migrate()
+    with pytest.raises((CommandError, ConfigurationError), match="newer release"):
+        run("migrate")
