@@ -105,9 +105,9 @@ def test_the_longer_retention_of_governance_does_not_become_compliance(source, c
         " UPDATE version SET lock_mode = %(lock_mode)s, lock_until = %(lock_until)s",
         **short,
     )
-    take_snapshot()
-    for name in source.journal("snap")[:-1]:
+    for name in source.journal("snap"):
         source.forget(name)
+    take_snapshot()
 
     copy.restore()
 
