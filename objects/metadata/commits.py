@@ -14,7 +14,8 @@ from __future__ import annotations
 
 import asyncio
 import logging
-from collections.abc import Iterable
+import re
+from collections.abc import Iterable, Sequence
 from datetime import datetime
 from typing import Any
 from uuid import UUID
@@ -67,10 +68,6 @@ _COMMIT_ALL = b"SELECT * FROM commit_all_versions($1, $2, $3, $4, $5, $6, $7)"
 _LONE_PUT = b"SELECT * FROM commit_lone_put($1, $2, $3, $4, $5, $6, $7)"
 _LONE_DELETE = b"SELECT * FROM commit_lone_delete($1, $2, $3)"
 _COMMIT_RENAMES = b"SELECT * FROM commit_renames($1)"
-_COMMIT_IN_STEPS = (
-    b"SELECT * FROM commit_versions(%s::jsonb, %s::uuid[], %s::int[], %s::text[], %s::uuid[],"
-    b" %s::int[], %s::bool)"
-)
 _SETTLE = "SELECT * FROM settle(%s::uuid, %s, %s::uuid, %s)"
 
 
@@ -271,8 +268,9 @@ class Commits:
     async def _transact(self, role: str, rows: list[Row]) -> list[Outcome]:
         # The verbs' own failpoints look at the control file on every request: these two need not.
         is_one_step = IN_TRANSACTION.arming is None and UNANSWERED.arming is None
-        if len(rows) == 1 and role == COMMIT and is_one_step and (lone := _lone_call(rows[0])):
-            [one] = await self._lanes.call(role, *lone)
+        call = self._lanes.call if is_one_step else self._step_by_step
+        if len(rows) == 1 and role == COMMIT and (lone := _lone_call(rows[0])):
+            [one] = await call(role, *lone)
             if one[0] is not None:
                 metrics.commit_batches.add()
                 metrics.commit_rows.add()
@@ -281,21 +279,23 @@ class Commits:
             parameters = _parameters(rows, admits=self._admits, waits=role == WAITING)
         except TypeError as why:
             raise _Unwritable(str(why)) from why
-        if is_one_step:
-            answer = await self._lanes.call(role, _COMMIT, parameters)
-        else:
-            answer = await self._step_by_step(role, parameters)
+        answer = await call(role, _COMMIT, parameters)
         metrics.commit_batches.add()
         metrics.commit_rows.add(by=len(rows))
         return [Outcome(one) for one in answer]
 
-    async def _step_by_step(self, role: str, parameters: list[bytes]) -> list[tuple[Any, ...]]:
+    async def _step_by_step(
+        self, role: str, statement: bytes, parameters: Sequence[bytes | None]
+    ) -> list[tuple[Any, ...]]:
         """The same transaction with a seam before its COMMIT and one before the answer to it."""
         async with self._lanes.transaction(role) as connection:
             cursor = await connection.execute(
-                _COMMIT_IN_STEPS, [one.decode() for one in parameters]
+                re.sub(rb"\$\d+", b"%s", statement),
+                [None if one is None else one.decode() for one in parameters],
             )
             answer = await cursor.fetchall()
+            if answer[0][0] is None:
+                return answer  # a lone commit declined, and changed nothing
             await IN_TRANSACTION.reach()
             committing = asyncio.ensure_future(connection.execute("COMMIT"))
             await asyncio.sleep(0.001)  # the loop puts it on the wire

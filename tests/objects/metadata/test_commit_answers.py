@@ -8,7 +8,7 @@ from typing import Any
 import pytest
 
 from objstore_core.base import failpoints
-from objstore_core.base.errors import UnknownOutcome
+from objstore_core.base.errors import FailpointRaised, UnknownOutcome
 from tests.support.commits import holding, row
 from tests.support.namespace import Namespace
 
@@ -71,3 +71,20 @@ async def test_a_killed_connection_leaves_nothing_half_done(space: Namespace) ->
     with pytest.raises(UnknownOutcome):
         await waiting
     assert await space.get("a") is None
+
+
+@pytest.mark.parametrize("point", ["commit.in_transaction", "commit.unanswered"])
+async def test_the_failpoints_interrupt_a_lone_commit(
+    space: Namespace, monkeypatch: pytest.MonkeyPatch, point: str
+) -> None:
+    await space.put("a", b"old")
+    monkeypatch.setattr("objects.metadata.commits._COMMIT", b"not the statement of a lone row")
+    failpoints.arm(f"{point}=raise")
+
+    if point == "commit.unanswered":
+        await space.put("a", b"new")
+        assert await space.get("a") == b"new"
+    else:
+        with pytest.raises(FailpointRaised):
+            await space.put("a", b"new")
+        assert await space.get("a") == b"old"
