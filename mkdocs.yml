@@ -95,6 +95,7 @@ nav:
       - how-to/default-policy.md
       - compression.md
       - how-to/maintenance.md
+      - how-to/lost-objects.md
       - how-to/keys.md
       - how-to/backups.md
       - how-to/copy-and-move.md

@@ -161,7 +161,7 @@ class SegmentAdmin(LongList):
         "drives",
         "created",
     )
-    list_filter = ("state", "layout", PolicyFilter)
+    list_filter = ("state", "layout", PolicyFilter, ("lost_since", admin.EmptyFieldListFilter))
     search_help_text = "The id of a segment"
     search_fields = ids = ("id",)
     ordering = ("-id",)

@@ -9,6 +9,12 @@ from dataclasses import dataclass
 from typing import Literal
 from uuid import UUID
 
+from storage_nodes.formats.pack_format import RECORD_HEADER
+
+# In `Located.amiss`, it marks a segment with lost ranges. No shard has this index, so the gateways
+# of earlier releases ignore it.
+HAS_LOSSES = -1
+
 
 @dataclass(slots=True, eq=False)
 class Located:
@@ -29,6 +35,11 @@ class Located:
     confirmed: Sequence[int] | None = None  # durable bytes of each copy; None: not known
     amiss: Sequence[int] | None = None  # indexes of shards that are recorded as lost or damaged
     stored_size: int | None = None  # of a compressed segment
+
+    @property
+    def content_offset(self) -> int:
+        """Where the extent's first byte is in the segment's content."""
+        return self.offset + (0 if self.record_size is None else RECORD_HEADER + self.skip)
 
 
 @dataclass(slots=True, eq=False)

@@ -53,6 +53,13 @@ class Segment(models.Model):
     is_incompressible = models.BooleanField(
         db_default=False, help_text="Compression would save too little, and is not tried again"
     )
+    lost_ranges = ArrayField(
+        models.BigIntegerField(),
+        null=True,
+        blank=True,
+        help_text="Starts and stops of the content that no drive can supply",
+    )
+    lost_since = models.DateTimeField(null=True, blank=True)
     created = models.DateTimeField(db_default=Now())
     sealed_at = models.DateTimeField(null=True, blank=True)
     successor = models.UUIDField(
@@ -94,6 +101,9 @@ class Segment(models.Model):
         ]
         indexes = [
             GinIndex(name="segment_drives", fields=["drives"]),
+            models.Index(
+                name="segment_lost", fields=["id"], condition=Q(lost_ranges__isnull=False)
+            ),
             # Few rows are in these states at any time; the steady ones cost nothing here.
             models.Index(
                 name="segment_unsettled",

@@ -12,6 +12,8 @@ from dataclasses import dataclass
 from typing import Any, Protocol
 from uuid import UUID
 
+from storage_nodes.located import Located
+
 MISC = "misc"
 
 _OPEN = """
@@ -47,6 +49,7 @@ WHERE id = ANY(%s) AND owner = %s AND (state = 'writing') IS TRUE RETURNING id
 _FRESH = """
 SELECT layout, state, epoch, drives, size, cell_size, stored_size FROM segment WHERE id = %s
 """
+_READ_FAILED = "SELECT segment_read_failed(%s, %s, %s::integer[], %s, %s, %s)"
 _NOTICED = """
     SELECT CASE WHEN segment_noticed(%(id)s, %(epoch)s, %(index)s, %(state)s)
            THEN (SELECT drives[%(index)s + 1] FROM segment WHERE id = %(id)s) END
@@ -181,3 +184,9 @@ class SegmentRows:
         rows = await self._lanes.fetch(MISC, _NOTICED, given, writes=True)
         found: int | None = rows[0][0]
         return found
+
+    async def read_failed(self, located: Located, start: int, stop: int, is_certain: bool) -> bool:
+        """Whether this range of an extent is lost. `is_certain` says that every drive answered."""
+        at, drives = located.content_offset, list(located.drives)
+        given = (located.segment_id, located.epoch, drives, at + start, at + stop, is_certain)
+        return bool((await self._lanes.fetch(MISC, _READ_FAILED, given, writes=True))[0][0])

@@ -18,7 +18,12 @@ from objects.tiers import remote
 from objects.tiers.stream import VersionStream
 from objects.values.chunks import CHUNK_BYTES, PIECE_BYTES, Decryptor
 from objects.values.envelope import Envelope
-from objstore_core.base.errors import DecryptionFailed, InvalidObjectState, NotEnoughShards
+from objstore_core.base.errors import (
+    DataLost,
+    DecryptionFailed,
+    InvalidObjectState,
+    NotEnoughShards,
+)
 from objstore_core.base.io import transfers
 from objstore_core.base.ranges import ByteRange
 
@@ -174,6 +179,9 @@ async def read_whole(store: Store, version: VersionView, start: int, stop: int) 
     if version.locations:
         try:
             return await read_located(store, version.locations, start, stop)
+        except DataLost:
+            if version.tiering.copy is None:
+                raise
         except NotEnoughShards:
             if fresh := await store.lookups.locations(version):
                 return await read_located(store, fresh, start, stop)

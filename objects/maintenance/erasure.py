@@ -72,7 +72,14 @@ def contents(segment_id: UUID, policy: str, size_bytes: int) -> Contents:
     extents = rewrite.counted([segment_id]).get(segment_id, 0)
     before = SegmentErasure.objects.filter(pk=segment_id).values_list("named_bytes", flat=True)
     return Contents(
-        segment=Sparse(id=segment_id, policy=policy, size=size_bytes, named=named, extents=extents),
+        segment=Sparse(
+            id=segment_id,
+            policy=policy,
+            size=size_bytes,
+            named=named,
+            extents=extents,
+            is_damaged=bool(rewrite.with_losses([segment_id])),
+        ),
         at=at,
         gaps=gaps,
         named_before=before.first(),

@@ -88,6 +88,7 @@ class Sparse:
     size: int
     named: int  # bytes, about
     extents: int
+    is_damaged: bool = False  # beyond its redundancy
 
 
 def sparse(
@@ -100,11 +101,25 @@ def sparse(
     rows = statements.rows(asked, after, rested_s, limit)
     few = [row for row in rows if 0 < row[3] < row[2] * share]
     extents = counted([row[0] for row in few])
+    lossy = with_losses([row[0] for row in few])
     found = [
-        Sparse(id=row[0], policy=row[1], size=row[2], named=row[3], extents=extents.get(row[0], 0))
+        Sparse(
+            id=row[0],
+            policy=row[1],
+            size=row[2],
+            named=row[3],
+            extents=extents.get(row[0], 0),
+            is_damaged=row[0] in lossy,
+        )
         for row in few
     ]
     return (rows[-1][0] if rows else None), found
+
+
+def with_losses(segment_ids: Sequence[UUID]) -> set[UUID]:
+    """Those of the segments that have lost ranges."""
+    asked = "SELECT id FROM segment WHERE id = ANY (%s) AND lost_ranges IS NOT NULL"
+    return {row[0] for row in statements.rows(asked, list(segment_ids))} if segment_ids else set()
 
 
 def unnamed(after: UUID, limit: int) -> tuple[UUID | None, list[UUID]]:

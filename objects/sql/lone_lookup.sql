@@ -23,7 +23,8 @@ CREATE OR REPLACE FUNCTION find_one(the_credential text, the_bucket text, the_ke
                        s.id, s.layout, s.state, s.epoch, s.drives, s.size, s.cell_size, s.storage_policy,
                        e."offset", e.record_size, e.skip, e.length, s.confirmed, nullif(ARRAY(
                            SELECT x.index FROM segment_shard x
-                           WHERE x.segment_id = s.id AND x.epoch = s.epoch AND x.state <> 'moving'), '{}'),
+                           WHERE x.segment_id = s.id AND x.epoch = s.epoch AND x.state <> 'moving')
+                           || CASE WHEN s.lost_ranges IS NOT NULL THEN '{-1}'::integer[] END, '{}'),
                        coalesce(s.stored_size, -1))
                        FROM segment s WHERE s.id = e.segment_id)
                    FROM extent e WHERE e.version_id = v.id ORDER BY e.position LIMIT 65

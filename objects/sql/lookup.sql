@@ -96,7 +96,8 @@ CREATE OR REPLACE FUNCTION %I(asked json) RETURNS TABLE (
                    coalesce(array_to_json(nullif(ARRAY(
                        SELECT x.index FROM segment_shard x
                        WHERE x.segment_id = s.id AND x.epoch = s.epoch AND x.state <> 'moving'
-                   ), '{}')), 'null'), s.stored_size)
+                   ) || CASE WHEN s.lost_ranges IS NOT NULL THEN '{-1}'::integer[] END, '{}')),
+                   'null'), s.stored_size)
                FROM extent e, LATERAL (SELECT * FROM segment WHERE id = e.segment_id OFFSET 0) s
                WHERE e.version_id = v.id ORDER BY e.position LIMIT 65
            ), '],['), '') || ']]' END
@@ -141,7 +142,8 @@ CREATE OR REPLACE FUNCTION locate(the_version uuid) RETURNS text LANGUAGE sql ST
         s.id, s.layout, s.state, s.epoch, s.drives, s.size, s.cell_size, s.storage_policy,
         e."offset", e.record_size, e.skip, e.length, s.confirmed,
         (SELECT array_agg(x.index) FROM segment_shard x
-         WHERE x.segment_id = s.id AND x.epoch = s.epoch AND x.state <> 'moving'),
+         WHERE x.segment_id = s.id AND x.epoch = s.epoch AND x.state <> 'moving')
+            || CASE WHEN s.lost_ranges IS NOT NULL THEN '{-1}'::integer[] END,
         coalesce(s.stored_size, -1)
     ) ORDER BY e.position)::text)
     FROM extent e, LATERAL (SELECT * FROM segment WHERE id = e.segment_id OFFSET 0) s

@@ -12,14 +12,16 @@ from objects.store import Store
 from objects.tiers import remote
 from objects.tiers.registered import open_tier
 from objstore_core.base.db.pools import MISC
-from objstore_core.base.errors import NotEnoughShards, TierUnavailable
+from objstore_core.base.errors import DataLost, NotEnoughShards, TierUnavailable
 from objstore_core.base.io import progress
 from objstore_core.base.io.streams import PIECE
 from objstore_core.base.io.window import LARGEST, Window
+from storage_nodes.located import HAS_LOSSES
 from storage_nodes.read.remote import SPAN_BYTES
 from storage_nodes.read.stream import Stream as DriveStream
 
 _WHERE = "SELECT tiering ->> 'copy', locate(id) FROM version WHERE id = %s"
+_LOST = "SELECT lost_ranges FROM segment WHERE id = %s AND lost_ranges IS NOT NULL"
 _COPY = "SELECT chunk_bytes, tier_id FROM remote_copy WHERE id = %s"
 # Makes `scrub_remote` take the copy in its next pass.
 _SUSPECT = "UPDATE remote_copy SET checked = 'epoch' WHERE id = %s AND problem = '' RETURNING id"
@@ -51,6 +53,8 @@ class VersionStream:
         If memory allows, a whole stripe is read even for a block. Lost shards then give an error
         response instead of a broken connection.
         """
+        if self._version.tiering.copy is None:
+            await self._probe_losses()
         window = self._window = Window()
         size, source, locations = window.resize(), self._source, self._version.locations
         is_coded = isinstance(source, DriveStream) and locations[0].layout == "coded"
@@ -86,6 +90,25 @@ class VersionStream:
             self._window.close()
         if self._source is not None:
             await self._source.close()
+
+    async def _probe_losses(self) -> None:
+        """Try the bytes that are recorded as lost, while the response can still be an error."""
+        end = 0
+        for located in self._version.locations:
+            base, end = end, end + located.length
+            if not (located.amiss and HAS_LOSSES in located.amiss):
+                continue
+            row = await self._store.lanes.fetch_one(MISC, _LOST, (located.segment_id,))
+            bounds = [at - located.content_offset for at in row[0]] if row else []
+            for start, stop in zip(bounds[::2], bounds[1::2], strict=True):
+                at = max(start, self._at - base, 0)
+                if at < min(stop, self._stop - base, located.length):
+                    try:
+                        await self._store.segments.read(located, at, at + 1)
+                    except DataLost:
+                        raise
+                    except NotEnoughShards:
+                        return  # the segment has moved, and the stream will follow it
 
     async def _read(self) -> Buffer:
         if self._source is None:

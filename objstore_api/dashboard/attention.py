@@ -32,6 +32,7 @@ from storage_nodes.cluster import (
     default_policy,
     exposure,
     holds,
+    lost_data,
     replacement,
     survey,
 )
@@ -69,6 +70,7 @@ class Health:
 def health(forecast: capacity.Forecast | None) -> Health:
     measured = survey.latest()
     findings = [*_hardware(), *_space(forecast), *(_data(measured) if measured else ()), *_work()]
+    findings += _losses()
     service = availability.current()
     findings += [
         *_notices(),
@@ -229,6 +231,11 @@ def _space(forecast: capacity.Forecast | None) -> Iterator[Finding]:
         )
 
 
+def _losses() -> Iterator[Finding]:
+    if (lost := lost_data.counts())["segments"]:
+        yield Finding(lost_data.advice(lost)[0], "See which", "/ui/cluster/what-if/", True)
+
+
 def _data(measured: dict[str, Any]) -> Iterator[Finding]:
     levels, scrub = measured["stored"]["levels"], measured["scrub"]
     if count := sum(one["segments"] for one in levels if one["drives"] < 0):
@@ -237,7 +244,10 @@ def _data(measured: dict[str, Any]) -> Iterator[Finding]:
         )
         is_down = any(own == Drive.State.GONE or node == Node.State.DOWN for own, node in states)
         text = " ".join(unreadable_advice(count, are_drives_down=is_down)).replace("`", "")
-        yield Finding(text, "Bring drives back" if is_down else "See the drives", _CLUSTER, True)
+        if is_down or count > lost_data.counts()["segments"]:
+            yield Finding(
+                text, "Bring drives back" if is_down else "See the drives", _CLUSTER, True
+            )
     if count := sum(one["segments"] for one in levels if one["degraded"] and one["drives"] >= 0):
         yield Finding(
             f"Redundancy is reduced for {counted(count, 'segment')}.",

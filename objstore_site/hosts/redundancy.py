@@ -9,7 +9,7 @@ from objects.models import RemoteCopy
 from objects.services.reports import durability_report
 from objstore_core.base.config import Config
 from objstore_site.system.findings import Finding
-from storage_nodes.cluster import default_policy, exposure, holds
+from storage_nodes.cluster import default_policy, exposure, holds, lost_data
 from storage_nodes.cluster.status_text import size_text
 from storage_nodes.node import one_drive
 from storage_nodes.policy import policy
@@ -32,6 +32,8 @@ def check(config: Config) -> Iterator[Finding]:
     """Findings about the journal, stored data and the policies of future writes."""
     if hold := holds.current():
         yield Finding(hold.problem, hold.fix, "error" if hold.is_critical else "warning")
+    if (lost := lost_data.counts())["segments"]:
+        yield Finding(*lost_data.advice(lost))
     has_nodes = exposure.host_count() > 1
     yield from _journal(has_nodes)
     if one_drive.is_marked(config.home) and default_policy.current() == "rep-1":

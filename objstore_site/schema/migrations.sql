@@ -3204,7 +3204,8 @@ CREATE OR REPLACE FUNCTION %I(asked json) RETURNS TABLE (
                    coalesce(array_to_json(nullif(ARRAY(
                        SELECT x.index FROM segment_shard x
                        WHERE x.segment_id = s.id AND x.epoch = s.epoch AND x.state <> 'moving'
-                   ), '{}')), 'null'), s.stored_size)
+                   ) || CASE WHEN s.lost_ranges IS NOT NULL THEN '{-1}'::integer[] END, '{}')),
+                   'null'), s.stored_size)
                FROM extent e, LATERAL (SELECT * FROM segment WHERE id = e.segment_id OFFSET 0) s
                WHERE e.version_id = v.id ORDER BY e.position LIMIT 65
            ), '],['), '') || ']]' END
@@ -3249,7 +3250,8 @@ CREATE OR REPLACE FUNCTION locate(the_version uuid) RETURNS text LANGUAGE sql ST
         s.id, s.layout, s.state, s.epoch, s.drives, s.size, s.cell_size, s.storage_policy,
         e."offset", e.record_size, e.skip, e.length, s.confirmed,
         (SELECT array_agg(x.index) FROM segment_shard x
-         WHERE x.segment_id = s.id AND x.epoch = s.epoch AND x.state <> 'moving'),
+         WHERE x.segment_id = s.id AND x.epoch = s.epoch AND x.state <> 'moving')
+            || CASE WHEN s.lost_ranges IS NOT NULL THEN '{-1}'::integer[] END,
         coalesce(s.stored_size, -1)
     ) ORDER BY e.position)::text)
     FROM extent e, LATERAL (SELECT * FROM segment WHERE id = e.segment_id OFFSET 0) s
@@ -4834,7 +4836,8 @@ CREATE OR REPLACE FUNCTION %I(asked json) RETURNS TABLE (
                    coalesce(array_to_json(nullif(ARRAY(
                        SELECT x.index FROM segment_shard x
                        WHERE x.segment_id = s.id AND x.epoch = s.epoch AND x.state <> 'moving'
-                   ), '{}')), 'null'), s.stored_size)
+                   ) || CASE WHEN s.lost_ranges IS NOT NULL THEN '{-1}'::integer[] END, '{}')),
+                   'null'), s.stored_size)
                FROM extent e, LATERAL (SELECT * FROM segment WHERE id = e.segment_id OFFSET 0) s
                WHERE e.version_id = v.id ORDER BY e.position LIMIT 65
            ), '],['), '') || ']]' END
@@ -4879,7 +4882,8 @@ CREATE OR REPLACE FUNCTION locate(the_version uuid) RETURNS text LANGUAGE sql ST
         s.id, s.layout, s.state, s.epoch, s.drives, s.size, s.cell_size, s.storage_policy,
         e."offset", e.record_size, e.skip, e.length, s.confirmed,
         (SELECT array_agg(x.index) FROM segment_shard x
-         WHERE x.segment_id = s.id AND x.epoch = s.epoch AND x.state <> 'moving'),
+         WHERE x.segment_id = s.id AND x.epoch = s.epoch AND x.state <> 'moving')
+            || CASE WHEN s.lost_ranges IS NOT NULL THEN '{-1}'::integer[] END,
         coalesce(s.stored_size, -1)
     ) ORDER BY e.position)::text)
     FROM extent e, LATERAL (SELECT * FROM segment WHERE id = e.segment_id OFFSET 0) s
@@ -5291,6 +5295,11 @@ ALTER TABLE "replication_link" ADD COLUMN "probed" timestamp with time zone NULL
 CREATE TABLE "django_session" ("session_key" varchar(40) NOT NULL PRIMARY KEY, "session_data" text NOT NULL, "expire_date" timestamp with time zone NOT NULL);
 CREATE INDEX "django_session_session_key_c0390e0f_like" ON "django_session" ("session_key" varchar_pattern_ops);
 CREATE INDEX "django_session_expire_date_a5c62663" ON "django_session" ("expire_date");
+
+-- migration storage_nodes.0022_lost_ranges
+ALTER TABLE "segment" ADD COLUMN "lost_ranges" bigint[] NULL;
+ALTER TABLE "segment" ADD COLUMN "lost_since" timestamp with time zone NULL;
+CREATE INDEX "segment_lost" ON "segment" ("id") WHERE "lost_ranges" IS NOT NULL;
 
 -- migration tenants.0009_key_names
 ALTER TABLE "access_key" ADD COLUMN "name" text DEFAULT '' NOT NULL;

@@ -11,7 +11,7 @@ from objstore_core.jobs.trusted_clock import ExpiryHold
 from objstore_site.status.report import Problem, Report, State
 from storage_nodes.cluster import replacement
 from storage_nodes.cluster.holds import Hold
-from storage_nodes.cluster.status_text import journal_line, unreadable_advice
+from storage_nodes.cluster.status_text import journal_line, unreadable_data
 
 _MAX_JOURNAL_LAG_S = 300
 _SEE_DRIVES = "`objstore drive list` shows each drive's state and the reason."
@@ -44,9 +44,8 @@ def add_storage(
     for one in (one for one in down if one["node"] in serving):
         advice = replacement.advice(one["id"], one["path"], one["state"], one["reason"])
         report.problems.append(Problem(State.DEGRADED, *advice))
-    if count := cluster["segments"]["unreadable"]:
-        is_away = any(one["state"] != "fenced" for one in down)
-        advice = unreadable_advice(count, are_drives_down=is_away)
+    is_away = any(one["state"] != "fenced" for one in down)
+    for advice in unreadable_data(cluster, are_drives_down=is_away):
         report.problems.append(Problem(State.UNAVAILABLE, *advice))
     report.problems += [*_outages(cluster), *_degradation(cluster)]
 

@@ -34,6 +34,10 @@ UNREADABLE = f"""
 SELECT id FROM segment
  WHERE state IN ('open', 'sealed', 'stored') AND cardinality({_READABLE}) < {NEEDED}
 """
+# SQL over `segment`: whether every drive that has not been removed can be asked for its shard.
+IS_REACHABLE = """NOT EXISTS (
+    SELECT FROM drive d WHERE d.id = ANY (drives) AND d.state <> 'removed'
+       AND coalesce((%(nodes)s::integer[])[d.id], 0) = 0)"""
 # By domain: the segments with data that are readable now, and would not be after one more loss.
 _AT_THE_LIMIT = f"""
 SELECT id, size FROM (

@@ -19,7 +19,7 @@ LOST = (Drive.State.GONE, Drive.State.REMOVED)
 # OFFSET 0: otherwise they are, anew, for each column that asks for `readable`.
 _COUNT = """
     SELECT count(*) FILTER (WHERE readable < due), count(*) FILTER (WHERE is_silent),
-           count(*) FILTER (WHERE readable < needed), min(readable - needed)
+           count(*) FILTER (WHERE readable < needed AND NOT is_examined), min(readable - needed)
       FROM (SELECT cardinality(s.drives) AS due,
                    CASE WHEN s.layout = 'coded' AND starts_with(s.storage_policy, 'ec-')
                         THEN split_part(s.storage_policy, '-', 2)::integer
@@ -27,6 +27,8 @@ _COUNT = """
                         THEN greatest(1, cardinality(s.drives) - 1)
                         ELSE 1 END AS needed,
                    s.drives && %(silent)s::integer[] AS is_silent,
+                   s.lost_ranges IS NOT NULL AND %(on)s::integer IS NULL
+                       AND NOT s.drives && %(may_return)s::integer[] AS is_examined,
                    CASE WHEN s.drives && %(away)s::integer[]
                         THEN (SELECT count(*) FROM unnest(s.drives) AS drive
                                WHERE drive <> ALL (%(away)s::integer[]))
@@ -53,7 +55,7 @@ class Redundancy:
 
     degraded: int  # have fewer shards than due that can be read now
     out_of_reach: int  # of these, have shards on nodes that are down
-    unreadable: int
+    unreadable: int  # without those whose losses are recorded by object
     spare_drives: int | None  # whichever so many are lost, all can be read; None: nothing is stored
 
     def __add__(self, other: Redundancy) -> Redundancy:
@@ -87,6 +89,8 @@ def _count(without: int | None, condition: str = "true", **params: Any) -> Redun
     silent = list(down.values_list("pk", flat=True))
     # 0 stands for a shard without a drive.
     away = [without or 0, 0, *lost, *silent]
+    gone = lost.filter(state=Drive.State.GONE)
+    params["may_return"] = [*gone, *silent]
     [(degraded, out_of_reach, unreadable, spare)] = statements.rows(
         _COUNT.format(condition=condition), away=away, silent=silent, on=without, **params
     )

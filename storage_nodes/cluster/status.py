@@ -16,7 +16,7 @@ from objstore_core.base.config import config
 from objstore_core.base.db.standbys import STANDBYS, Standbys
 from objstore_core.django_helpers import statements
 from objstore_core.jobs import feed_status, instance, trusted_clock
-from storage_nodes.cluster import default_policy, exposure, holds, survey
+from storage_nodes.cluster import default_policy, exposure, holds, lost_data, survey
 from storage_nodes.cluster.capacity import is_full
 from storage_nodes.cluster.inventory import DRIVES, DriveView, drive_views
 from storage_nodes.cluster.placement import in_group
@@ -43,6 +43,8 @@ def status(*, scan: bool = False) -> dict[str, Any]:
     listed = Drive.objects.filter(node__in=nodes).select_related("node__zone")
     drives = list(listed.order_by("node__name", "path"))
     measured = survey.current(scan=scan)
+    lost = lost_data.counts()
+    measured["segments"]["unreadable"] += lost["segments"]
     promise = _promise(judged[0], standbys.confirmed)
     promise = _limited_by_open_packs(promise, tolerance(usable, default.staged()))
     return {
@@ -63,6 +65,7 @@ def status(*, scan: bool = False) -> dict[str, Any]:
         "capacity": _capacity(views),
         "unknown_disks": _unknown_disks(views),
         **measured,
+        "lost": lost,
         "observed": _observed(),
         "groups": _groups(views, default),
         "zones": _zones(drives, views),

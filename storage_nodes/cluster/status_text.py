@@ -6,6 +6,7 @@ from typing import Any
 
 from objstore_core.base.wording import counted
 from objstore_core.django_helpers.commands import table
+from storage_nodes.cluster import lost_data
 from storage_nodes.volumes import failure_domains
 
 _FULL = "The store is full: uploads fail with 507. Delete objects or add drives."
@@ -20,7 +21,8 @@ def status_page(
     is_down = found["segments"]["out_of_reach"] or any(
         one["state"] == "gone" for one in found["drives"]
     )
-    stored = _stored(found["segments"], found["stored"]["tolerance"], bool(is_down))
+    stored = [problem for problem, _ in unreadable_data(found, are_drives_down=bool(is_down))]
+    stored = stored or _stored(found["segments"], found["stored"]["tolerance"])
     service = [*service, ""] if service else []
     lines = [
         f"Cluster {found['cluster']}",
@@ -53,11 +55,9 @@ def drive_row(drive: dict[str, Any]) -> dict[str, Any]:
     return _readable(_without(drive, "uuid", "trash_bytes", "drained_at"))
 
 
-def _stored(segments: dict[str, Any], tolerance: dict[str, Any], is_down: bool) -> list[str]:
+def _stored(segments: dict[str, Any], tolerance: dict[str, Any]) -> list[str]:
     """What the data there are still bear; those of the last moments are told of by the promise."""
-    unreadable, spare = segments["unreadable"], segments["spare_drives"]
-    if unreadable:
-        return [unreadable_advice(unreadable, are_drives_down=is_down)[0]]
+    spare = segments["spare_drives"]
     if spare is None:
         return []
     drives, nodes, zones = (max(0, tolerance[name] or 0) for name in ("drives", "nodes", "zones"))
@@ -178,6 +178,15 @@ def size_text(count: int) -> str:
     return f"{size:.4g} PiB"
 
 
+def unreadable_data(found: dict[str, Any], *, are_drives_down: bool) -> list[tuple[str, str]]:
+    """The problems and remedies for the lost objects and other unreadable segments of a status."""
+    lost = found.get("lost", {"segments": 0})
+    problems = [lost_data.advice(lost)] if lost["segments"] else []
+    if count := found["segments"]["unreadable"] - lost["segments"]:
+        problems.append(unreadable_advice(count, are_drives_down=are_drives_down))
+    return problems
+
+
 def unreadable_advice(count: int, *, are_drives_down: bool) -> tuple[str, str]:
     """Why that many segments cannot be read, and what to do."""
     start, names = f"{counted(count, 'segment')} cannot be read", "`objstore durability what-if`"
@@ -188,5 +197,5 @@ def unreadable_advice(count: int, *, are_drives_down: bool) -> tuple[str, str]:
         )
     return (
         f"{start}: all drives are up, but the files are missing or damaged.",
-        f"{names} names the objects. Upload them again, or delete them.",
+        "Run `objstore cluster verify` to find out which objects are affected.",
     )

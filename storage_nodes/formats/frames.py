@@ -61,6 +61,11 @@ class Index:
         self.size: int
         self._frame_bytes, self.size = _HEADER.unpack_from(stored)[3:]
 
+    @property
+    def frame_bytes(self) -> int:
+        """How much content each frame holds."""
+        return self._frame_bytes
+
     def locate(self, start: int, stop: int) -> tuple[int, int]:
         """The stored range of the frames that hold [start, stop) of the content."""
         first, last = start // self._frame_bytes, -(-stop // self._frame_bytes)

@@ -10,7 +10,8 @@ the files, and whoever announced them beforehand owes their removal.
 
 import asyncio
 import random
-from collections.abc import Mapping, Sequence
+from collections.abc import Collection, Mapping, Sequence
+from dataclasses import replace
 
 from objstore_core.base.errors import ShardCorrupt
 from objstore_core.base.failpoints import declare
@@ -27,11 +28,13 @@ from storage_nodes.formats.shard_file import (
     salt,
     verify_blocks,
 )
-from storage_nodes.formats.shard_name import ShardName
 from storage_nodes.stores.base import Buffer, Purpose, ShardFile, ShardReader, ShardStore
 
 # One trip to a drive; a multiple of the block size, and what HTTP stores carry in one request.
 PIECE = 1 << 20
+
+# Blocks with lost bytes, each as the index of its data shard and its number.
+BadBlocks = Collection[tuple[int, int]]
 
 SOME_SHARDS = declare("encode.some-shards", point="C12", doc="half of the shards are published")
 ALL_SHARDS = declare("encode.all-shards", point="C12", doc="every shard published, none verified")
@@ -42,8 +45,12 @@ async def write(
     space: Buffer,
     stores: Mapping[int, ShardStore],
     purpose: Purpose = "shard",
+    bad_blocks: BadBlocks = (),
 ) -> None:
-    """Code `space`, publish every shard, read all of it back."""
+    """Code `space`, publish every shard, read all of it back.
+
+    The `bad_blocks`, and the parity made from them, get checksums that fail.
+    """
     assert len(layout.drives) == layout.policy.width
     assert len(space) == layout.size
     striping = Striping(len(space), layout.policy.needed, layout.cell_size)
@@ -56,7 +63,7 @@ async def write(
     async def publish(index: int) -> None:
         source, place = (cells, index) if index < code.needed else (parity, index - code.needed)
         column = [stripe[place] for stripe in source]
-        footers[index] = await _publish(layout.name(index), files[index], column, len(space))
+        footers[index] = await _publish(layout, index, files[index], column, bad_blocks)
         if len(footers) == layout.policy.width // 2 + 1:
             await SOME_SHARDS.reach()
 
@@ -66,7 +73,15 @@ async def write(
         if error is not None:
             raise error
     await ALL_SHARDS.reach()
-    await verify(layout, [footers[index] for index in indexes], stores)
+    await verify(layout, [footers[index] for index in indexes], stores, bad_blocks)
+
+
+def _as_written(
+    footer: ShardFooter, layout: CodedLayout, index: int, bad: BadBlocks
+) -> ShardFooter:
+    numbers = {number for shard, number in bad if index == shard or index >= layout.policy.needed}
+    sums = (one ^ 0xFFFFFFFF if n in numbers else one for n, one in enumerate(footer.checksums))
+    return replace(footer, checksums=tuple(sums)) if numbers else footer
 
 
 def _cells(space: Buffer, striping: Striping) -> list[list[Buffer]]:
@@ -118,9 +133,10 @@ async def _create_all(
 
 
 async def _publish(
-    name: ShardName, file: ShardFile, column: Sequence[Buffer], segment_size: int
+    layout: CodedLayout, index: int, file: ShardFile, column: Sequence[Buffer], bad: BadBlocks
 ) -> ShardFooter:
     """One shard file, durable under its name."""
+    name = layout.name(index)
     try:
         sums = BlockSums(name)
         offset, waiting, size = HEADER_SIZE, list[Buffer](), 0
@@ -131,8 +147,8 @@ async def _publish(
             if size >= PIECE:
                 await file.write(offset, waiting)
                 offset, waiting, size = offset + size, [], 0
-        footer = sums.footer(segment_size)
-        await file.write(offset, [*waiting, footer.pack(name)])
+        footer = sums.footer(layout.size)
+        await file.write(offset, [*waiting, _as_written(footer, layout, index, bad).pack(name)])
         await file.publish()
     except BaseException:
         await file.abandon()
@@ -141,7 +157,10 @@ async def _publish(
 
 
 async def verify(
-    layout: CodedLayout, footers: Sequence[ShardFooter], stores: Mapping[int, ShardStore]
+    layout: CodedLayout,
+    footers: Sequence[ShardFooter],
+    stores: Mapping[int, ShardStore],
+    bad_blocks: BadBlocks = (),
 ) -> None:
     """Read every shard back from its drive, and decode the data from as much parity as can be used.
 
@@ -152,7 +171,8 @@ async def verify(
         for index, drive in enumerate(layout.drives):
             reader = await stores[drive].open(layout.name(index))
             readers.append(reader)
-            await _verify_frame(layout, index, reader, footers[index])
+            footer = _as_written(footers[index], layout, index, bad_blocks)
+            await _verify_frame(layout, index, reader, footer)
         length = footers[0].payload_length
         chosen = _subset(layout)
         for start in range(0, length, PIECE):

@@ -38,6 +38,7 @@ class SegmentRow:
     sealed_at: datetime | None
     successor: UUID | None
     stored_size: int | None = None  # of a compressed one
+    lost_ranges: tuple[int, ...] = ()  # starts and stops
 
     @property
     def rules(self) -> StoragePolicy:
@@ -80,7 +81,7 @@ HOLDS_DATA = f"""({AT_REST}
 
 _COLUMNS = (
     "id, storage_policy, layout, state, epoch, size, drives, cell_size, confirmed, sealed_at,"
-    " successor, stored_size"
+    " successor, stored_size, lost_ranges"
 )
 
 
@@ -135,7 +136,7 @@ def small_sealed(policy: str, below_bytes: int, limit: int) -> list[SegmentRow]:
     """Sealed pack segments of this policy that wait to be coded and are small, oldest first."""
     return segments(
         "state = 'sealed' AND layout = 'replicated' AND storage_policy = %s AND size < %s"
-        " ORDER BY id LIMIT %s",
+        " AND lost_ranges IS NULL ORDER BY id LIMIT %s",
         policy,
         below_bytes,
         limit,
@@ -344,6 +345,13 @@ _TO_REPAIR = """
       FROM segment_shard d, LATERAL (SELECT * FROM segment WHERE id = d.segment_id OFFSET 0) s
      WHERE s.epoch = d.epoch AND s.state IN ('sealed', 'stored') GROUP BY s.id
 """
+# Those whose lost data has all been deleted, so that their damage can be removed.
+_TO_HEAL = """
+    SELECT id, 'epoch'::timestamptz AS since FROM segment s
+     WHERE lost_ranges IS NOT NULL AND state IN ('sealed', 'stored') AND NOT EXISTS (
+         SELECT FROM extent e WHERE e.segment_id = s.id AND overlaps_loss(
+             lost_ranges, "offset", coalesce(segment_record_length(record_size), length)) OFFSET 0)
+"""
 
 
 def owe_forgotten(after_s: float, limit: int) -> int:
@@ -362,7 +370,7 @@ def owe_forgotten(after_s: float, limit: int) -> int:
                 limit,
             )
         )
-        for family, todo in (("encode", _TO_ENCODE), ("repair", _TO_REPAIR))
+        for family, todo in (("encode", _TO_ENCODE), ("repair", _TO_REPAIR), ("repair", _TO_HEAL))
     )
 
 
@@ -380,4 +388,5 @@ def _segment(row: tuple[Any, ...]) -> SegmentRow:
         sealed_at=row[9],
         successor=row[10],
         stored_size=row[11],
+        lost_ranges=tuple(row[12] or ()),
     )

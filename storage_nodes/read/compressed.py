@@ -11,7 +11,7 @@ from collections import OrderedDict
 from collections.abc import Awaitable, Callable
 from concurrent.futures import ThreadPoolExecutor
 
-from objstore_core.base.errors import NotEnoughShards, ShardCorrupt, StoreError
+from objstore_core.base.errors import NotEnoughShards, ShardCorrupt
 from objstore_core.base.host_limits import cores
 from storage_nodes.erasure.striping import BLOCK
 from storage_nodes.formats.frames import HEADER_SIZE, Buffer, Index, index_length
@@ -51,18 +51,6 @@ class CompressedReads:
         else:
             found = await self._record(located, size, start, stop, fetch)
         return found if len(found) > _INLINE_BYTES else bytes(found)
-
-    async def salvage(self, located: Located, start: int, stop: int, fetch: Fetch) -> Buffer:
-        """`read` for a record in a damaged copy, through whichever of its indexes is intact."""
-        if self._cached(located) is None:
-            try:
-                await self._load(located, fetch)
-            except (StoreError, OSError):
-                assert located.stored_size is not None
-                end = located.stored_size - HEADER_SIZE
-                length = index_length(await fetch(end, located.stored_size))
-                self._remember(located, await fetch(max(0, end - length), end))
-        return await self.read(located, start, stop, fetch)
 
     async def _record(
         self, located: Located, size: int, start: int, stop: int, fetch: Fetch

@@ -5,17 +5,26 @@ Here: the quick way (`read_now`: descriptors at hand, nothing waits), the thorou
 cold bytes. Not here: long bodies (`stream`).
 
 Promise: what is returned was verified. What cannot be read from any combination of drives raises
-NotEnoughShards, never wrong bytes.
+NotEnoughShards, never wrong bytes. It is the subclass DataLost if waiting will not help.
 """
 
 import asyncio
 from collections.abc import Awaitable, Callable, Sequence
+from contextlib import suppress
 from dataclasses import replace
 from functools import cached_property, partial
 from time import perf_counter
 from typing import TYPE_CHECKING
 
-from objstore_core.base.errors import NotEnoughShards, ShardCorrupt, StaleEpoch, StoreError
+import psycopg
+
+from objstore_core.base.errors import (
+    DataLost,
+    NotEnoughShards,
+    ShardCorrupt,
+    StaleEpoch,
+    StoreError,
+)
 from objstore_core.base.io.threads import Hands
 from objstore_core.base.observability import metrics
 from storage_nodes.erasure.striping import BLOCK
@@ -23,10 +32,9 @@ from storage_nodes.formats.pack_format import RECORD_HEADER, SegmentRecords, rec
 from storage_nodes.formats.shard_file import HEADER_SIZE
 from storage_nodes.formats.shard_name import ShardName, first_copy
 from storage_nodes.located import Located
-from storage_nodes.policy import policy
 from storage_nodes.read import page_cache
 from storage_nodes.read.damage import SLOW_S, Damage
-from storage_nodes.read.race import Pace, first_answers
+from storage_nodes.read.race import Pace
 from storage_nodes.read.remote import RemoteReads, is_remote
 from storage_nodes.read.shard_reads import OpenShard, ShardReads
 from storage_nodes.read.window import Rows, Window, striping_of
@@ -39,6 +47,7 @@ if TYPE_CHECKING:
 INLINE_BYTES = 1 << 20
 # Shards that take longer to open than this (or than most do) are decoded around.
 OPEN_HEDGE_S = 0.2
+_SALVAGE_TIMEOUT_S = 20.0
 
 Refresh = Callable[[], Awaitable[Located | None]]
 _ReadKey = tuple[object, int, int, int, int]
@@ -184,7 +193,7 @@ class Reader:
         """Ask every drive that can help; follow the segment once if it has moved."""
         window = self._window(located)
         try:
-            return await self._through(window, start, stop)
+            return await self._read_or_salvage(window, start, stop)
         except StaleEpoch:
             fresh = window.fresh
             assert fresh is not None
@@ -198,7 +207,34 @@ class Reader:
             cell_size=fresh.cell_size,
             stored_size=fresh.stored_size,
         )
-        return await self._through(self._window(moved, is_fresh=True), start, stop)
+        return await self._read_or_salvage(self._window(moved, is_fresh=True), start, stop)
+
+    async def _read_or_salvage(self, window: Window, start: int, stop: int) -> bytes:
+        try:
+            return await self._through(window, start, stop)
+        except (NotEnoughShards, ShardCorrupt) as error:
+            found, is_certain, is_lost = None, False, False
+            if window.met_damage or not window.met_outage:
+                with suppress(TimeoutError):
+                    found, is_certain = await self._salvage(window.located, start, stop)
+            if found is not None:
+                return found
+            with suppress(StoreError, psycopg.Error):  # the first error stands
+                is_lost = await self._rows.read_failed(window.located, start, stop, is_certain)
+            if is_lost:
+                raise DataLost from error
+            raise
+
+    async def _salvage(self, located: Located, start: int, stop: int) -> tuple[bytes | None, bool]:
+        """The bytes if any checksum still confirms them, and whether every drive answered."""
+        from storage_nodes.salvage import content, files  # noqa: PLC0415  only after damage
+
+        opened = files.SegmentFiles(
+            located.segment_id, located.epoch, located.drives, self.shards.store
+        )
+        async with asyncio.timeout(_SALVAGE_TIMEOUT_S), opened:
+            found = await content.Content(opened, located).extent(located, start, stop)
+        return found, not opened.away
 
     def _raw_now(self, located: Located, first: int, last: int) -> bytes | None:
         """Coded bytes without a record around them: verified by their shards' block checksums."""
@@ -279,26 +315,10 @@ class Reader:
     def _window(self, located: Located, *, is_fresh: bool = False) -> Window:
         return Window(located, self.shards, self._rows, self._damage, self._pace, is_fresh=is_fresh)
 
-    async def _unpacked(self, window: Window, start: int, stop: int) -> Buffer:
-        located = window.located
-        try:
-            return await self._compressed.read(located, start, stop, window.coded)
-        except NotEnoughShards:
-            if located.record_size is None or policy(located.policy).needed > 1:
-                raise
-        # A record has its own checksums, so it can outlive its copy's footer or a part of a block.
-        salvage = partial(self._compressed.salvage, located, start, stop)
-        attempts = (
-            (index, partial(salvage, partial(window.unverified, index)))
-            for index, drive in enumerate(located.drives)
-            if drive
-        )
-        return next(iter((await first_answers(1, attempts, pace=self._pace)).values()))
-
     async def _through(self, window: Window, start: int, stop: int) -> bytes:
         located = window.located
         if located.stored_size:
-            return bytes(await self._unpacked(window, start, stop))
+            return bytes(await self._compressed.read(located, start, stop, window.coded))
         size = located.record_size
         if size is None:
             return await window.coded(located.offset + start, located.offset + stop)

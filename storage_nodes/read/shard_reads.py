@@ -27,7 +27,7 @@ from storage_nodes.formats.shard_file import (
     verify_blocks,
 )
 from storage_nodes.formats.shard_name import ShardName
-from storage_nodes.stores.base import ShardReader
+from storage_nodes.stores.base import ShardReader, ShardStore
 
 # One descriptor of a thousand packs, or nine of a hundred coded segments.
 LIMIT = 1024
@@ -118,6 +118,10 @@ class ShardReads:
             raise ShardCorrupt("The shard is truncated.", shard=name)
         shard.verify(payload, start)
         return payload
+
+    def store(self, drive_id: int) -> ShardStore:
+        """The drive itself, for a read that must not use a descriptor that is held here."""
+        return self._fleet.store(drive_id)
 
     def take_leftovers(self, segment: UUID) -> None:
         """For now, open this segment's shards even where they lie in the trash."""

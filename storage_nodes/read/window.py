@@ -5,7 +5,7 @@ finding out that a location is stale. Not here: the quick way for what lies in t
 (`reader`), records.
 
 Promise: bytes of coded segments come out verified against their shard's checksums; those of copies
-as the given `check` accepts them. The one exception is `unverified`.
+as the given `check` accepts them.
 """
 
 import asyncio
@@ -40,6 +40,9 @@ Check = Callable[[list[bytes]], bool]
 class Rows(Protocol):
     async def whereabouts(self, segment_id: UUID) -> Whereabouts | None: ...
 
+    async def read_failed(self, located: Located, start: int, stop: int, is_certain: bool) -> bool:
+        """Whether this range of an extent is lost."""
+
 
 def striping_of(located: Located) -> Striping:
     assert located.cell_size is not None
@@ -66,6 +69,7 @@ class Window:
     ) -> None:
         self.located = located
         self.fresh: Whereabouts | None = None
+        self.met_damage = self.met_outage = False
         self._shards = shards
         self._rows = rows
         self._damage = damage
@@ -109,11 +113,6 @@ class Window:
             blocks[at][offset - low : offset - low + length]
             for at, (_, offset, length, low, _) in enumerate(pieces)
         )
-
-    async def unverified(self, index: int, start: int, stop: int) -> bytes:
-        """[start, stop) of one shard's payload, which the caller must verify."""
-        shard = await self._shards.opened(self._name(index), self.located.drives[index])
-        return await shard.reader.read(HEADER_SIZE + start, stop - start)
 
     def drop(self) -> None:
         """Let go of what is still being read."""
@@ -293,9 +292,11 @@ class Window:
         return self._damage.is_known(self.located.segment_id, self.located.epoch, index)
 
     def _pass_over(self, index: int) -> None:
+        self.met_outage = True
         self._damage.pass_over(self.located.segment_id, self.located.epoch, index)
 
     def _report(self, index: int, state: State) -> None:
+        self.met_damage = True
         self._damage.noticed(self.located.segment_id, self.located.epoch, index, state)
 
 

@@ -132,9 +132,9 @@ def test_with_four_shards_lost_nothing_is_wrong_or_removed_and_one_back_is_enoug
     status, found = rot.found()
 
     assert [(answer.status, answer.headers["content-type"]) for answer in answers] == [
-        (503, "application/xml")
+        (500, "application/xml")
     ] * 4
-    assert all(b"<Code>ServiceUnavailable</Code>" in answer.body for answer in answers)
+    assert all(b"<Code>DataLost</Code>" in answer.body for answer in answers)
     assert (head.status, head.headers["content-length"]) == (200, "1500000")
     assert status == 3
     assert set(found) == {

@@ -115,6 +115,9 @@ class Unmoved:
         it = self._located
         return Whereabouts(it.layout, it.state, it.epoch, it.drives, it.size, it.cell_size)
 
+    async def read_failed(self, located: object, start: int, stop: int, is_certain: bool) -> bool:
+        return is_certain
+
     async def noticed(self, segment_id: UUID, epoch: int, index: int, state: str) -> int | None:
         return None
 

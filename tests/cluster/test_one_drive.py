@@ -1,5 +1,6 @@
 """Real stores in one directory: short of space, converted to one drive, and grown again."""
 
+import json
 import os
 import shutil
 import subprocess
@@ -107,3 +108,60 @@ def test_damage_is_reported_and_a_second_disk_brings_a_second_copy(store):
     wait_for(lambda: store.sql("SELECT storage_policy FROM version") == [("rep-2-1-2",)], "copies")
     wait_for(lambda: "segment" not in store.command("status").stdout, "the end of the damage")
     assert read(s3, "a") == {"a": b"kept"}
+
+
+def spoil_sector_with(store, content):
+    for file in store.home.glob("**/shards/*/*/*"):
+        if (at := file.read_bytes().find(content)) >= 0:
+            with file.open("r+b") as opened:
+                opened.write(bytes(4096))  # the header too
+                opened.seek(at - at % 4096)
+                opened.write(os.urandom(4096))
+
+
+def test_every_report_names_the_lost_objects_through_a_rebuild_and_a_new_drive(store):
+    s3 = start(store)
+    bodies = {f"small/{n}": os.urandom(100_000) for n in range(5)} | {"big": os.urandom(9 << 20)}
+    for key, body in bodies.items():
+        s3.put_object(Bucket="files", Key=key, Body=body)
+    s3.copy_object(Bucket="files", Key="copy", CopySource="files/big")
+    upload, part = {"Bucket": "files", "Key": "open"}, os.urandom(100_000)
+    upload["UploadId"] = s3.create_multipart_upload(**upload)["UploadId"]
+    s3.upload_part(**upload, PartNumber=1, Body=part)
+    for body in (bodies.pop("small/2"), bodies.pop("big"), part):
+        spoil_sector_with(store, body[-50_000:][:32])
+    lost = ["big", "copy", "small/2"]
+
+    def check():
+        named = [one["key"] for one in json.loads(store.manage("durability", "lost", "--json"))]
+        assert named == sorted([*lost, "open"])
+        for key in lost:
+            with pytest.raises(ClientError, match=r"DataLost.*beyond repair"):
+                s3.get_object(Bucket="files", Key=key)
+        assert [
+            one["key"] for one in store.manage_json("durability", "what-if")["examples"]
+        ] == lost
+        assert read(s3, bodies) == bodies
+
+    store.manage("jobs", "run", "scrub", "--wait")
+    check()
+    for command in (["status"], ["doctor"], ["cluster", "verify"]):
+        done = store.command(*command)
+        assert done.returncode
+        assert "3 object versions and 1 uploaded part" in done.stdout + done.stderr
+
+    store.stop()
+    shutil.rmtree(store.home / "postgresql")
+    s3 = start(store)
+    check()
+    (added := store.home.with_name("added")).mkdir()
+    store.manage("drive", "add", str(added))
+    store.manage("tier", "reencode", "files", "--storage-policy", "rep-2", "--wait")
+    left = store.sql("SELECT key FROM version WHERE storage_policy = 'rep-1' ORDER BY key")
+    assert [key for (key,) in left] == lost
+
+    s3.abort_multipart_upload(**upload)
+    for key in lost:
+        s3.put_object(Bucket="files", Key=key, Body=b"again")
+    assert json.loads(store.manage("durability", "lost", "--json")) == []
+    wait_for(lambda: store.command("status").returncode == 0, "a clean status")

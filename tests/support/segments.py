@@ -246,6 +246,9 @@ class MemoryRows:
             return None
         return Whereabouts(row.layout, row.state, row.epoch, row.drives, row.size, row.cell_size)
 
+    async def read_failed(self, located: object, start: int, stop: int, is_certain: bool) -> bool:
+        return is_certain
+
     async def noticed(self, segment_id: UUID, epoch: int, index: int, state: str) -> int | None:
         self.noticed_shards.append((segment_id, epoch, index, state))
         return None

@@ -21,7 +21,7 @@ from objects.tiers import copies, transfers
 from objects.tiers.registered import checked_tier
 from objects.values import wire
 from objstore_core.base import clock
-from objstore_core.base.errors import OperationAborted, StoreError
+from objstore_core.base.errors import DataLost, OperationAborted, StoreError
 from objstore_core.base.observability import metrics
 from objstore_core.django_helpers import statements
 from objstore_core.jobs.catalogue import Family
@@ -130,7 +130,8 @@ def run_lane(
 
 def failures_since(job: Family, began: str) -> list[str]:
     """The first few versions that the job has failed to move since then."""
-    failed = Transfer.objects.filter(job=job.name, changed__gte=began).exclude(error="")
+    failed = Transfer.objects.filter(job=job.name, changed__gte=began)
+    failed = failed.exclude(error__in=("", DataLost.says))
     named = [_described(row.bucket, row.key, row.error) for row in failed[: _MAX_NAMED + 1]]
     if len(named) > _MAX_NAMED:
         named[-1] = "`objstore tier problems` lists more"
@@ -174,8 +175,9 @@ def _move_batch(
             state.failures.pop(one.route, None)
         elif isinstance(result, str):
             metrics.tier_moves.add((job.name, "failed"))
-            state.failures[one.route] = state.failures.get(one.route, 0) + 1
-            state.error = _described(one.bucket, one.key, result)
+            if result != DataLost.says:  # status reports that, and no retry of the job would help
+                state.failures[one.route] = state.failures.get(one.route, 0) + 1
+                state.error = _described(one.bucket, one.key, result)
             transfers.fail(job.name, one.id, one.bucket, one.key, one.size, result)
     return [one for one, result in results if result is Result.UNFINISHED]
 

@@ -25,6 +25,7 @@ from storage_nodes.maintenance.copies import Copies
 from storage_nodes.maintenance.gather import Gathering
 from storage_nodes.maintenance.layouts import SegmentRow
 from storage_nodes.policy import StoragePolicy
+from storage_nodes.salvage import losses, shards
 from storage_nodes.stores.base import Purpose
 from workers.helpers.storage import Storage, run
 from workers.runtime.context import Context
@@ -71,9 +72,11 @@ def move(
     target, owner = gathering.target, f"job {context.job_id}"
     size, stored = len(gathering.content), None
     # Also with compression off: a compaction that unpacked its sources could fill the drives.
-    if is_tried := any(row.stored_size for row in sources) or compression.is_enabled():
+    is_wanted = any(row.stored_size for row in sources) or compression.is_enabled()
+    if is_tried := is_wanted and not gathering.bad_blocks:
         stored = compressed(target, gathering.content, wanted, len(gathering.moved.after))
     cell_size = config().coding.cell_size if stored or wanted.layout == "coded" else None
+    cell_size = gathering.cell_size or cell_size
     layouts.open_target(
         target,
         wanted.name,
@@ -85,6 +88,8 @@ def move(
     )
     if is_tried and not stored:
         layouts.mark_incompressible(target)
+    if gathering.lost:
+        losses.record(target, 1, drives, [at for span in gathering.lost for at in span])
     moved = False
     try:
         if cell_size is None:
@@ -100,7 +105,8 @@ def move(
                 unpacked_size=size if stored else 0,
                 drives=drives,
             )
-            run(encoder.write(layout, stored or gathering.content, here.stores, purpose))
+            content = stored or gathering.content
+            run(encoder.write(layout, content, here.stores, purpose, gathering.bad_blocks))
         GATHERED.hit()
         context.check()
         moved = rewrite.move(sources, target, gathering.moved, config().jobs.grace_s)
@@ -121,4 +127,9 @@ async def _write_copies(
     for index, drive in enumerate(drives):
         name = ShardName(gathering.target, 1, index)
         header = ShardHeader.of_copy(here.cluster, name, len(drives))
-        await rebuild.restore_copy(copies, content, header, here.stores[drive], purpose=purpose)
+        if gathering.lost:
+            await shards.publish(
+                name, bytearray(header.pack()) + content, here.stores[drive], purpose
+            )
+        else:
+            await rebuild.restore_copy(copies, content, header, here.stores[drive], purpose=purpose)

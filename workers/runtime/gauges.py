@@ -28,7 +28,7 @@ from objstore_features.identity import status as identity_status
 from objstore_features.inventory import schedule as inventory_schedule
 from objstore_features.namespace import status as namespace_status
 from objstore_features.replication.transfers import links
-from storage_nodes.cluster import database_disks, exposure, holds, survey
+from storage_nodes.cluster import database_disks, exposure, holds, lost_data, survey
 from storage_nodes.models import Drive, Node
 
 MEASURE_EVERY_S = 10.0
@@ -141,6 +141,7 @@ def measure() -> None:
     metrics.drive_size.values = {(str(number),): size for number, size, _ in room}
     metrics.drive_free.values = {(str(number),): free for number, _, free in room}
     _publish_survey()
+    _publish_losses()
     lag_s = statements.rows(ENCODE_LAG)[0][0]
     metrics.encode_lag.set(0.0 if lag_s is None else float(lag_s))
     metrics.hosts.set(exposure.host_count())
@@ -179,6 +180,7 @@ def _ping_redis() -> None:
 def _publish_survey() -> None:
     found = survey.latest()
     if found is None:
+        metrics.stored_tolerance.values = {}
         return
     metrics.scrub_overdue.set(found["scrub"]["overdue"])
     if "erasure_overdue" in found:  # not if a worker of an earlier release took the survey
@@ -190,3 +192,10 @@ def _publish_survey() -> None:
     metrics.space_used.values = {
         (use,): found["space"][f"{use}_bytes"] for use in ("live", "staged", "garbage", "trash")
     }
+
+
+def _publish_losses() -> None:
+    lost = lost_data.counts()
+    metrics.lost_objects.values = {("version",): lost["versions"], ("part",): lost["parts"]}
+    if lost["segments"]:
+        metrics.stored_tolerance.values = {(name,): -1 for name in exposure.DOMAINS}

@@ -1,4 +1,4 @@
-"""`manage.py durability object|bucket|cluster|what-if`."""
+"""`manage.py durability object|bucket|cluster|lost|what-if`."""
 
 from typing import Any
 
@@ -6,14 +6,14 @@ from django.core.management.base import CommandError
 
 from buckets import control
 from objects.models import Version
-from objects.services.reports import durability_report
+from objects.services.reports import durability_report, lost_objects
 from objects.services.reports.risk.text import odds
 from objects.values.wire import version_id
 from objstore_core.base.wording import counted
 from objstore_core.django_helpers.commands import ACTOR, Answer, NounCommand, Options, table
 from objstore_core.jobs.progress_bar import wait_with_progress
-from storage_nodes.cluster import exposure
-from storage_nodes.cluster.status_text import journal_line
+from storage_nodes.cluster import exposure, lost_data
+from storage_nodes.cluster.status_text import journal_line, unreadable_advice
 
 
 class Command(NounCommand):
@@ -29,6 +29,7 @@ class Command(NounCommand):
             "bucket", help="The bucket's name."
         )
         self.verb("cluster", self.cluster, "Show all data by redundancy.")
+        self.verb("lost", self.lost, "List the objects that are damaged beyond repair.")
         verb = self.verb("what-if", self.what_if, "Show what would be unreadable after a failure.")
         for name, kind in (("--drive", int), ("--node", str), ("--zone", str)):
             verb.add_argument(
@@ -52,7 +53,9 @@ class Command(NounCommand):
             {"segment": one["id"], **shard} for one in report["segments"] for shard in one["shards"]
         ]
         text = f"{_levels(report)}\n\n{table(shards)}"
-        if report["yearly_loss"] is not None:
+        if report["lost"]:
+            text = f"Its data is missing or damaged beyond repair.\n\n{table(shards)}"
+        elif report["yearly_loss"] is not None:
             text = (
                 f"It survives the loss of {counted(report['spare_disks'], 'physical disk')}."
                 f" Chance of losing it in a year: {odds(report['yearly_loss'])}.\n\n{text}"
@@ -69,15 +72,27 @@ class Command(NounCommand):
             report if options["json"] else f"{journal_line(report['journal'])}\n\n{_levels(report)}"
         )
 
+    def lost(self, options: Options) -> Answer:
+        lost = lost_objects.everything()
+        if options["json"]:
+            return lost
+        return table(lost) if lost else "No object is known to be lost."
+
     def what_if(self, options: Options) -> Answer:
         report = durability_report.what_if(options["drive"], options["node"], options["zone"])
         if options["json"]:
             return report
         journal = _journal_afterwards(report["journal"]["drives"])
+        notes = [*lost_data.advice(report["lost"])] if report["lost"]["segments"] else []
+        if count := report["unexamined_segments"]:
+            notes += unreadable_advice(count, are_drives_down=False)
+        if not (notes or report["unreadable"]):
+            notes = ["Every object would stay readable."]
+        summary = "\n".join([*notes, journal])
         if not report["unreadable"]:
-            return f"Every object would stay readable.\n{journal}\n\n{_levels(report)}"
+            return f"{summary}\n\n{_levels(report)}"
         return (
-            f"{journal}\n\nUnreadable\n{table(report['unreadable'])}"
+            f"{summary}\n\nUnreadable\n{table(report['unreadable'])}"
             f"\n\nFor example\n{table(report['examples'])}"
         )
 

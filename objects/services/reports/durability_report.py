@@ -12,7 +12,7 @@ from objects.values.wire import shown
 from objstore_core.django_helpers import statements
 from objstore_core.jobs.catalogue import SCRUB
 from objstore_core.jobs.models import Job
-from storage_nodes.cluster import exposure
+from storage_nodes.cluster import exposure, lost_data
 from storage_nodes.cluster.redundancy import LOST
 from storage_nodes.maintenance import checks, layouts
 from storage_nodes.maintenance.layouts import SegmentRow
@@ -28,10 +28,21 @@ _OF_BUCKET = """
 SELECT e.segment_id, sum(e.length) FROM version v JOIN extent e ON e.version_id = v.id
  WHERE v.bucket_id = %(id)s GROUP BY 1
 """
+# Damage within a file need not affect all of its objects, so only an examination can name them.
+_IS_CORRUPT = """EXISTS (
+    SELECT FROM segment_shard WHERE segment_id = segment.id AND state = 'corrupt')"""
+_UNEXAMINED = f"""
+SELECT count(*) FROM ({exposure.UNREADABLE}
+   AND lost_ranges IS NULL AND {_IS_CORRUPT} AND {exposure.IS_REACHABLE}) one
+"""
+_IS_LOST = "SELECT EXISTS (SELECT FROM lost_extents() WHERE version_id = %s)"
 _AFFECTED = f"""
-WITH unreadable AS MATERIALIZED ({exposure.UNREADABLE}), affected AS (
+WITH unreadable AS MATERIALIZED ({exposure.UNREADABLE}
+   AND NOT ((lost_ranges IS NOT NULL OR {_IS_CORRUPT}) AND {exposure.IS_REACHABLE})
+), affected AS (
     SELECT b.name, v.key, v.id, v.is_null, v.size FROM version v JOIN bucket b ON b.id = v.bucket_id
-     WHERE v.id IN (SELECT version_id FROM extent JOIN unreadable u ON u.id = segment_id))
+     WHERE v.id IN (SELECT version_id FROM extent JOIN unreadable u ON u.id = segment_id
+                    UNION ALL SELECT version_id FROM lost_extents()))
 """
 
 
@@ -52,6 +63,7 @@ def of_version(version_id: UUID, after: UUID | None = None) -> dict[str, Any]:
         **exposure.summary(_OF_VERSION, id=version_id),
         **estimate.of_version(version_id),
         "verifying": verifying,
+        "lost": statements.one(_IS_LOST, version_id),
         "segments": [_segment(row, drives, results.get(row.id)) for row in page],
         "next_after": page[-1].id if len(rows) > len(page) else None,
     }
@@ -82,6 +94,8 @@ def what_if(
     return {
         **exposure.of_store(topology),
         "without_drives": without,
+        "lost": lost_data.counts(),
+        "unexamined_segments": statements.one(_UNEXAMINED, nodes=topology.nodes),
         "unreadable": [
             {"bucket": name, "versions": count, "size_bytes": size} for name, count, size in buckets
         ],

@@ -6,7 +6,7 @@ from typing import Any
 
 from django.http import HttpRequest, HttpResponse
 
-from objects.services.reports import availability, durability_report
+from objects.services.reports import availability, durability_report, lost_objects
 from objstore_api.dashboard import attention
 from objstore_api.dashboard.router import page
 from objstore_api.dashboard.views import PageView
@@ -82,7 +82,9 @@ class WhatIfView(PageView):
         chosen: dict[str, Any] = {"drives": [*map(int, ids)], "nodes": nodes, "zones": zones}
         result = durability_report.what_if(**chosen) if any(chosen.values()) else None
         context = {"title": "Cluster", "drives": _drives(), "chosen": chosen, "result": result}
-        return self.render("dashboard/cluster/what_if.html", context)
+        return self.render(
+            "dashboard/cluster/what_if.html", context | {"losses": lost_objects.page()}
+        )
 
 
 def _drives() -> list[dict[str, Any]]:

@@ -12,7 +12,7 @@ from rest_framework.request import Request
 from rest_framework.response import Response
 
 from objects.services import buckets
-from objects.services.reports import durability_report
+from objects.services.reports import durability_report, lost_objects
 from objects.services.reports.risk import estimate
 from objects.services.reports.risk.model import Assumptions
 from objects.services.versions import read
@@ -75,18 +75,41 @@ class ObjectShardsSerializer(RedundancySerializer):
     )
     yearly_loss = serializers.FloatField(allow_null=True, help_text="The estimated probability.")
     verifying = serializers.BooleanField()
+    lost = serializers.BooleanField(help_text="Its data is missing or damaged beyond repair.")
     segments = SegmentSerializer(many=True)
     next_after = serializers.UUIDField(allow_null=True)
 
 
 class WhatIfSerializer(ClusterRedundancySerializer):
     without_drives = serializers.ListField(child=serializers.IntegerField())
+    lost = serializers.DictField(help_text="How many `versions`, `parts` and `segments` are lost.")
+    unexamined_segments = serializers.IntegerField(
+        help_text="Damaged segments whose lost objects are not known yet."
+    )
     unreadable = serializers.ListField(
         child=serializers.DictField(), help_text="`bucket`, `versions` and `size_bytes`."
     )
     examples = serializers.ListField(
         child=serializers.DictField(), help_text="`bucket`, `key` and `version_id`."
     )
+
+
+class LostObjectSerializer(Shape):
+    bucket = serializers.CharField()
+    key = serializers.CharField()
+    version_id = serializers.CharField(allow_null=True, help_text="Null for a part.")
+    upload_id = serializers.CharField(allow_null=True)
+    part_number = serializers.IntegerField(allow_null=True)
+    size_bytes = serializers.IntegerField()
+
+
+class LostObjectsSerializer(Shape):
+    lost = LostObjectSerializer(many=True)
+    next_after = serializers.UUIDField(allow_null=True)
+
+
+class LostObjectsQuery(Shape):
+    after = serializers.UUIDField(required=False, help_text="`next_after` of the previous page.")
 
 
 class DurabilitySerializer(Shape):
@@ -184,3 +207,13 @@ class WhatIfView(ApiView):
         """What would be unreadable without these drives, nodes and zones."""
         query = self.query(WhatIfQuery)
         return Response(durability_report.what_if(query["drive"], query["node"], query["zone"]))
+
+
+@route("cluster/lost-objects")
+class LostObjectsView(ApiView):
+    @extend_schema(
+        summary="List lost objects", parameters=[LostObjectsQuery], responses=LostObjectsSerializer
+    )
+    def get(self, request: Request) -> Response:
+        """The versions, and parts of open uploads, that are missing or damaged beyond repair."""
+        return Response(lost_objects.page(self.query(LostObjectsQuery).get("after")))

@@ -232,6 +232,7 @@ moved_bytes = Metric("objstore_moved_bytes_total", COUNTER, "Shard bytes moved b
 scrub_overdue = Metric("objstore_scrub_overdue_segments", STATE, "Segments not verified within the scrub period.")
 erasure_overdue = Metric("objstore_erasure_overdue_segments", STATE, "Segments that may hold bytes which were deleted longer ago than the erasure period.")
 inconsistent_segments = Metric("objstore_inconsistent_segments", STATE, "Segments whose parity and data disagree and could not be repaired.")
+lost_objects = Metric("objstore_lost_objects", STATE, "Versions, and parts of open uploads, whose data is missing or damaged beyond repair.", "kind")
 stored_tolerance = Metric("objstore_stored_tolerance", STATE, "Further drives, nodes or zones whose loss all stored data and the journal survive; -1 if some data is unreadable.", "domain")
 journal_tolerance = Metric("objstore_journal_tolerance", STATE, "Further drives, nodes or zones after whose loss the database can be rebuilt; -1 if it cannot be now.", "domain")
 space_used = Metric("objstore_space_bytes", STATE, "Drive space taken by live, staged, garbage and trash data.", "use")

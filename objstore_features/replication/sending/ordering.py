@@ -14,6 +14,7 @@ from django.db.models.expressions import RawSQL
 from django.db.models.functions import Now
 
 from objects.services.lifecycle.selection import PREFER_INDEXES
+from objstore_core.base.errors import DataLost
 from objstore_core.django_helpers import statements
 from objstore_features.replication.models import SIZE_CLASSES, Link, Transfer
 from objstore_features.replication.transfers.backlog import FAILED_AFTER
@@ -27,6 +28,7 @@ _ROWS_AT_ONCE = 1024
 # - A marker without its version could be expired there before the version arrives.
 # - At a plain server, whatever arrives last is current.
 # - Deleting a version or a marker uncovers the one below it.
+# A version whose data is lost holds back no other, and is sent only while it is current.
 _HOLD = f"""
     WITH held AS (
         SELECT t.id, w.retry_at FROM replication_transfer t, LATERAL (
@@ -35,6 +37,7 @@ _HOLD = f"""
                AND (w.last_error <> '' AND w.attempts < {FAILED_AFTER}
                     OR w.version_id = t.version_id
                     OR CASE WHEN 'amend' IN (t.action, w.action) THEN false
+                            WHEN starts_with(w.last_error, '{DataLost.code}') THEN false
                             WHEN t.action = 'delete'
                             THEN t.is_marker OR w.is_marker AND w.action <> 'delete'
                             ELSE w.action <> 'delete' AND (t.is_marker OR %(is_plain)s) END)

@@ -19,7 +19,7 @@ from buckets.values import BucketView
 from objects import blocking
 from objects.models import Version
 from objstore_core.base import backoff
-from objstore_core.base.errors import BucketInConflict, OutdatedDatabase, StoreError
+from objstore_core.base.errors import BucketInConflict, DataLost, OutdatedDatabase, StoreError
 from objstore_core.base.io import bridge
 from objstore_core.base.observability import metrics
 from objstore_core.django_helpers import statements
@@ -184,6 +184,7 @@ class Sender:
         for change in changes:
             result = _Result(change.transfer)
             try:
+                _refuse_if_overtaken(change)
                 await source_access.authorize(self._principal, change)
                 if self._target.keeps_identity:
                     await large_objects.require_segments_replicated(change)
@@ -233,6 +234,13 @@ class Sender:
         metrics.replicated_bytes.add(by=sum(one.size for one in done))
         self._catalog_order.has_progress |= bool(done)
         return len(done)
+
+
+def _refuse_if_overtaken(change: Change) -> None:
+    """Later changes did not wait for a lost version, so it could become current if it went now."""
+    was_lost = change.transfer.last_error.startswith(DataLost.code)
+    if was_lost and change.version is not None and not change.version.is_latest:
+        raise DataLost
 
 
 def _postpone(result: _Result) -> str:

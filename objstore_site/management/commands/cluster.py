@@ -22,7 +22,7 @@ from objstore_site.home import location, membership
 from objstore_site.hosts import commands, joining, proxy_config, service
 from objstore_site.status import durability
 from objstore_site.system.complaint import Complaint
-from storage_nodes.cluster import compression, registration, space
+from storage_nodes.cluster import compression, lost_data, registration, space
 from storage_nodes.cluster import status_text as cluster_text
 from storage_nodes.maintenance.verify import command as verify_command
 from storage_nodes.maintenance.verify import text as verify_text
@@ -191,6 +191,11 @@ class Command(NounCommand):
     def _verify_drives(self, options: Options) -> Answer:
         found = verify_command.run(options, self._write_over if self.stderr.isatty() else None)
         self._verdict = "" if found["whole"] else verify_text.verdict(found)
+        lost = found["lost"] = lost_data.counts()
+        is_partial = options["drive"] or options["segment"]
+        if lost["segments"] and not (is_partial and found["whole"]):
+            found["whole"] = False
+            self._verdict = " ".join((self._verdict, *lost_data.advice(lost))).strip()
         return found if options["json"] else verify_text.page(found)
 
     def _write_over(self, line: str) -> None:

@@ -175,6 +175,7 @@ class Salvage:
             execute(
                 "UPDATE extent SET segment_id = %s WHERE id = ANY (%s)", (placeholder, [*absent])
             )
+            execute("SELECT owe('repair', %s)", [str(placeholder)])  # it records the loss
         execute(_TRIM, [pack])
         return placeholder
 

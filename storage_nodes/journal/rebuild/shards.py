@@ -80,6 +80,7 @@ SELECT %s, %s, index, nullif(drive, 0), 'missing'
 FROM unnest(%s::int[], %s::int[]) AS lost (index, drive)
 ON CONFLICT DO NOTHING
 """
+_CORRUPT = "UPDATE segment_shard SET state = 'corrupt' WHERE segment_id = %s AND index = ANY (%s)"
 _UNREADABLE = """
 SELECT count(DISTINCT e.version_id) FROM extent e LEFT JOIN segment s ON s.id = e.segment_id
 WHERE e.version_id IS NOT NULL AND (s.id IS NULL OR s.id = ANY(%s))
@@ -302,7 +303,16 @@ class Reconciler:
         ]
         if missing or segment.short:
             self._owe(segment, missing)
-        return len(present) >= segment.needed
+        # A file with a damaged header or footer may hold intact objects. Repair finds out which.
+        damaged = [index for index in missing if self._is_damaged(segment, index)]
+        if damaged and len(present) < segment.needed:
+            self._connection.execute(_CORRUPT, (segment.id, damaged))
+        return len({*present, *damaged}) >= segment.needed
+
+    def _is_damaged(self, segment: Segment, index: int) -> bool:
+        directory = self._by_drive.get(segment.drives[index])
+        name = ShardName(segment.id, segment.epoch, index)
+        return directory is not None and str(name) in directory.damaged
 
     def _present(self, segment: Segment) -> Mapping[int, Mapping[int, FoundShard]]:
         """Shards of the row's layout that are here: index -> drive -> the file."""

@@ -25,6 +25,7 @@ from storage_nodes.maintenance.layouts import SegmentRow
 from storage_nodes.maintenance.verify import coded, copies, rows
 from storage_nodes.maintenance.verify.copies import Replicated
 from storage_nodes.maintenance.verify.findings import OWED, Finding, Tally, Throttle
+from storage_nodes.salvage import losses
 from storage_nodes.stores.base import ShardStore
 
 # Findings that are listed one by one.
@@ -175,13 +176,18 @@ def _segment(
         if wanted.drive is not None:
             indexes = [at for at, drive in enumerate(row.drives) if drive == wanted.drive]
         found = _read(cluster, row, indexes, throttle)
-        if not found:
+        if not found and not row.lost_ranges:
             return []
         now = rows.segment(row.id)
         if now is None:
             return []  # nobody reads it any more
         if now.is_where(row):
             break
+    is_short = len({one.index for one in found}) > row.rules.parity
+    if row.lost_ranges or (is_short and any(one.kind in OWED for one in found)):
+        left = losses.examine(row, cluster.store, lambda drive: drive not in cluster.drives)
+        if left and left.bounds and wanted.repair:
+            layouts.seal(row.id, row.epoch)  # only a sealed pack can be repaired
     return [_owed(row, finding) for finding in found] if wanted.repair else found
 
 

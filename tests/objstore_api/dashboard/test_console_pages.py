@@ -9,7 +9,7 @@ from django.test import Client
 from django.urls import reverse
 
 from buckets.models import Bucket
-from objects.models import Version
+from objects.models import Extent, Version
 from objstore_api.dashboard.pages import logs
 from objstore_core.base.names import random_hex
 from objstore_core.base.observability import metrics
@@ -18,8 +18,10 @@ from objstore_core.tenants import audit
 from objstore_core.tenants.iam.built_in import BUILT_IN
 from objstore_core.tenants.iam.models import IamGroup, IamRole, ManagedPolicy, OidcProvider
 from objstore_core.tenants.models import AccessKey, AccountUser, ConsoleAccount
+from storage_nodes.models import Segment
 from tests.support.console import opened, save
 from tests.support.in_process.aws import trust
+from workers.runtime import gauges
 
 LISTS = ["", "tokens/", "users/", "accounts/", "audit/", "audit/?format=csv", "failures/"]
 ALLOW = '{"Statement": {"Effect": "Allow", "Action": "s3:*", "Resource": "*"}}'
@@ -278,3 +280,21 @@ def test_the_admin_attaches_a_policy_to_a_user(api, root):
     save(root, reverse("admin:user_policies", args=[user.pk]), attached_policies=arn)
 
     assert arn in root.get(reverse("admin:tenants_accountuser_change", args=[user.pk])).text
+
+
+def test_lost_objects_are_named_to_operators_only(api, s3, root, bucket):
+    for key in ("broken-object", "intact-object"):
+        s3.put_object(Bucket=bucket, Key=key, Body=bytes(1000))
+    extent = Extent.objects.get(version__bucket__name=bucket, version__key="broken-object")
+    segment = Segment.objects.filter(pk=extent.segment_id)
+    segment.update(lost_ranges=[extent.offset + 100, extent.offset + 200])
+    try:
+        gauges._publish_losses()
+        assert metrics.lost_objects.values["version",] == 1
+        assert "1 object version cannot be read" in root.get("/ui/").text
+        for path in ("/ui/cluster/what-if/", "/api/v1/cluster/lost-objects"):
+            text = root.get(path).text
+            assert ("broken-object" in text, "intact-object" in text) == (True, False)
+            assert session(api.user).get(path).status_code == 403
+    finally:
+        segment.update(lost_ranges=None)

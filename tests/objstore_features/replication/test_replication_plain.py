@@ -8,10 +8,11 @@ from functools import partial
 
 import pytest
 
+from objstore_core.base.errors import DataLost
 from objstore_core.django_helpers import statements
 from objstore_core.jobs.models import FeedCursor
 from objstore_features.replication.models import Link, PlainReplica, Selection, Transfer
-from objstore_features.replication.transfers import backlog, links
+from objstore_features.replication.transfers import backlog, changes, links
 from tests.support.front import error
 from tests.support.in_process.replicating import (
     DELETES,
@@ -334,3 +335,20 @@ def test_a_swift_manifest_is_refused_instead_of_sent_as_the_objects_bytes(pair):
     pair.run()
     assert [row["Key"] for row in pair.listed()] == ["small"]
     assert "Swift large object" in Transfer.objects.get(key="big").last_error
+
+
+def test_a_lost_version_holds_back_no_later_one_and_never_replaces_it(pair, monkeypatch):
+    async def fail(*_):
+        raise DataLost
+
+    pair.link()
+    pair.put(b"lost")
+    with monkeypatch.context() as patched:
+        patched.setattr(changes, "open_version", fail)
+        pair.run(3)
+    pair.put(b"again")
+
+    pair.run(2)
+
+    assert pair.there() == [b"again"]
+    assert pair.statuses() == ["FAILED", "COMPLETED"]

@@ -32,6 +32,11 @@ from storage_nodes.formats.shard_name import ShardName
 from storage_nodes.maintenance import copies, layouts, rebuild, returning
 from storage_nodes.maintenance.copies import Copies
 from storage_nodes.maintenance.layouts import SegmentRow
+from storage_nodes.salvage import losses
+from storage_nodes.salvage import shards as salvaged_shards
+from storage_nodes.salvage.assessment import Assessment
+from workers.handlers.segments import compact
+from workers.helpers import salvaging
 from workers.helpers.adoption import adopt_any, is_whole, layout_of, spread
 from workers.helpers.storage import Storage, run, storage
 from workers.runtime import repair_pacing
@@ -70,6 +75,10 @@ class Restored:
     others: dict[int, str]  # found bad on the way
 
 
+class _BeyondRedundancy(NotYet):
+    """The other shards do not suffice to restore one."""
+
+
 @handles(REPAIR)
 def repair(subject: str, cursor: Any, context: Context) -> Iterator[Step]:
     """Make one segment whole."""
@@ -99,30 +108,16 @@ def _mend(row: SegmentRow, here: Storage, context: Context) -> Iterator[Step]:
         yield Step(done=1, total=total)
         yield from repair(str(row.id), None, context)  # fewer are broken now
         return
-    targets = _targets(row, health.broken, here)
-    if targets:
-        yield Step(done=0, total=total)
-        try:
-            restored = run(restore(shards, targets, here))
-        except NotEnoughShards as why:
-            # Nothing was changed; what is lost may come back, with its drive or its node.
-            raise NotYet(why.message, after_s=AGAIN_AFTER_S) from why
-        for index, state in restored.others.items():
-            layouts.noticed(row, index, state)
-        COPIED.hit()
-        context.check()
-        for done, index in enumerate(restored.indexes, start=1):
-            _settle(row, index, targets[index])
-            yield Step(done=done, total=total)
-        SWAPPED.hit()
-        if len(restored.indexes) < len(targets):
-            raise NotYet(UNREADABLE, after_s=AGAIN_AFTER_S)
-    if health.unknown:
-        silent = f"{counted(len(health.unknown), 'shard')} unreachable"
-        raise NotYet(silent, after_s=AGAIN_AFTER_S)
-    if len(targets) < total:
-        waiting = f"{counted(total - len(targets), 'shard')} waiting for a drive"
-        raise NotYet(waiting, after_s=AGAIN_AFTER_S)
+    is_suspect = row.lost_ranges or context.detail.get("examine")
+    if is_suspect and _salvage(row, health, here, context):
+        return
+    try:
+        yield from _restore_broken(row, shards, health, here, context)
+    except NotYet as waiting:
+        is_short = len(health.good) < row.rules.needed or isinstance(waiting, _BeyondRedundancy)
+        if is_suspect or not is_short or not _salvage(row, health, here, context):
+            raise
+        return
     if not total and spread(row, here):
         yield Step(done=1)
         yield from repair(str(row.id), None, context)
@@ -133,6 +128,98 @@ def _mend(row: SegmentRow, here: Storage, context: Context) -> Iterator[Step]:
         spare = len(health.good) - (shards.policy.needed if isinstance(shards, CodedLayout) else 1)
         yield from repair_pacing.rest(
             clock.monotonic() - began, spare, Step(done=total, total=total)
+        )
+
+
+def _restore_broken(
+    row: SegmentRow, shards: CodedLayout | Copies, health: Health, here: Storage, context: Context
+) -> Iterator[Step]:
+    total = len(health.broken)
+    targets = _targets(row, health.broken, here)
+    if targets:
+        yield Step(done=0, total=total)
+        try:
+            restored = run(restore(shards, targets, here))
+        except NotEnoughShards as why:
+            # Nothing was changed; what is lost may come back, with its drive or its node.
+            raise _BeyondRedundancy(why.message, after_s=AGAIN_AFTER_S) from why
+        for index, state in restored.others.items():
+            layouts.noticed(row, index, state)
+        COPIED.hit()
+        context.check()
+        for done, index in enumerate(restored.indexes, start=1):
+            _settle(row, index, targets[index])
+            yield Step(done=done, total=total)
+        SWAPPED.hit()
+        if len(restored.indexes) < len(targets):
+            raise _BeyondRedundancy(UNREADABLE, after_s=AGAIN_AFTER_S)
+    if health.unknown:
+        silent = f"{counted(len(health.unknown), 'shard')} unreachable"
+        raise NotYet(silent, after_s=AGAIN_AFTER_S)
+    if len(targets) < total:
+        waiting = f"{counted(total - len(targets), 'shard')} waiting for a drive"
+        raise NotYet(waiting, after_s=AGAIN_AFTER_S)
+
+
+def _salvage(row: SegmentRow, health: Health, here: Storage, context: Context) -> bool:
+    """Record what is lost, and restore the redundancy of the rest. False if that is undecided."""
+    away = health.unknown | {at for at, drive in enumerate(row.drives) if drive in here.away()}
+    if len(row.drives) - len(away) < row.rules.needed:
+        return False
+    if (found := salvaging.examine(row, here)) is None:
+        return False
+    if found.bounds:
+        _restore_around_losses(row, found, here)
+    elif found.intact:
+        _heal(row, here, context)
+        layouts.queue_spread(row)
+    return True
+
+
+def _heal(row: SegmentRow, here: Storage, context: Context) -> None:
+    """No named byte is lost. If the shards cannot be restored, the data moves to a new segment."""
+    shards = layout_of(row, here)
+    health = run(examine(shards, here, {}, thoroughly=True))
+    for index in health.broken.keys() - layouts.known_damage(row).keys():
+        layouts.noticed(row, index, health.broken[index])
+    try:
+        list(_restore_broken(row, shards, health, here, context))
+    except _BeyondRedundancy:
+        if not compact.rewrite_damaged(row, row.policy, here, context):
+            raise
+
+
+def _restore_around_losses(row: SegmentRow, found: Assessment, here: Storage) -> None:
+    """A shard counts as repaired once all its remaining damage is on record as lost."""
+    files, writable = found.files, {drive.id for drive in here.writable()}
+    is_hopeless = len(files.readers) < row.rules.needed or files.is_drive_failing
+    # `collect` keeps the files that a segment has replaced only while its shards count as damaged.
+    if is_hopeless or losses.has_intact_predecessor(row):
+        raise NotYet(
+            f"{NotEnoughShards.says} See `objstore durability lost`.",
+            after_s=salvaging.retry_s(row),
+        )
+    may_replace = losses.may_replace_files(row.id, found, config().jobs.trash_s)
+    waiting = 0
+    for index, own in enumerate(row.drives):
+        if index in files.away and not here.is_lost(own):
+            waiting += 1
+            continue
+        image, is_better = salvaging.best_file(row, index, found, here)
+        if not is_better or len(row.drives) == 1:
+            layouts.mended(row, index, own)
+            continue
+        drive = own if own in writable else _targets(row, [index], here).get(index)
+        if drive is None or (index in files.bad_sectors and not may_replace):
+            waiting += 1
+            continue
+        run(salvaged_shards.publish(files.names[index], image, here.stores[drive]))
+        _settle(row, index, drive)
+        if drive != own:
+            raise NotYet(CHANGED, after_s=CHANGED_AFTER_S)
+    if waiting:
+        raise NotYet(
+            f"{counted(waiting, 'shard')} waiting for a drive", after_s=salvaging.retry_s(row)
         )
 
 

@@ -19,7 +19,8 @@ from objstore_core.base.errors import (
 )
 from objstore_core.base.observability import metrics
 from objstore_core.django_helpers import statements
-from objstore_core.jobs.catalogue import SCRUB
+from objstore_core.jobs.catalogue import REPAIR, SCRUB
+from objstore_core.jobs.enqueue import enqueue
 from objstore_core.jobs.step import Step
 from storage_nodes.erasure.coded_layout import CodedLayout
 from storage_nodes.erasure.coding import coder
@@ -29,6 +30,7 @@ from storage_nodes.maintenance.layouts import AT_REST, SHARD_BYTES, SegmentRow
 from storage_nodes.maintenance.verify.coded import agree, odd_ones
 from storage_nodes.maintenance.verify.rows import named_records
 from storage_nodes.maintenance.verify.shard import Expected, Verdict
+from workers.helpers import salvaging
 from workers.helpers.adoption import layout_of
 from workers.helpers.storage import Storage, run, storage
 from workers.runtime.context import Context
@@ -56,6 +58,8 @@ def scrub(subject: str, cursor: Any, context: Context) -> Iterator[Step]:
         _include_remote_copies(subject, full=bool(context.detail.get("full")))
     condition, *params = _selection(subject, full=bool(context.detail.get("full")))
     states = "state IN ('open', 'sealed', 'stored')" if subject else AT_REST
+    if context.detail.get("full") and not subject:
+        states = layouts.HOLDS_DATA
     is_earlier = "(created <= %s OR created > clock_timestamp())"
     selection = (f"{states} AND {is_earlier} AND {condition}", began, *params)
     cursor = cursor or {
@@ -94,7 +98,8 @@ def _selection(subject: str, *, full: bool) -> tuple[Any, ...]:
         return ("true",)
     due_after = timedelta(seconds=config().jobs.scrub_period_s * 2 / 3)
     return (
-        f"{checks.LAST_CHECK} NOT BETWEEN clock_timestamp() - %s AND clock_timestamp()",
+        f"({checks.LAST_CHECK} NOT BETWEEN clock_timestamp() - %s AND clock_timestamp()"
+        " OR lost_ranges IS NOT NULL)",
         due_after,
     )
 
@@ -112,11 +117,14 @@ def _scrub_segment(row: SegmentRow, here: Storage) -> None:
     now = layouts.segment(row.id)
     if now is None or now.state == "dead" or now.epoch != row.epoch:
         return  # its replacement was verified when it was written
+    intact = {index: one for index, one in verdicts.items() if not one.problem}
+    is_damaged = any(one.problem and one.problem != "unreachable" for one in verdicts.values())
+    if now.lost_ranges or (is_damaged and len(intact) < row.rules.needed):
+        _examine(now, here)
     for index, verdict in verdicts.items():
         # A copy of an open pack may merely be behind. It stays unverified.
         if verdict.problem and row.state != "open" and now.drives[index] == row.drives[index]:
             _report(row, index, verdict)
-    intact = {index: one for index, one in verdicts.items() if not one.problem}
     metrics.scrubbed_bytes.add((), row.shard_bytes * len(intact))
     consistent = row.layout != "coded" or _ensure_consistent(now, intact, here)
     answered = all(one.problem != "unreachable" for one in verdicts.values())
@@ -126,6 +134,16 @@ def _scrub_segment(row: SegmentRow, here: Storage) -> None:
         complete=consistent and answered and row.state != "open",
         inconsistent=not consistent,
     )
+
+
+def _examine(row: SegmentRow, here: Storage) -> None:
+    """Bring the record of losses up to date before the scrub is reported as done."""
+    if (found := salvaging.examine(row, here)) is None:
+        return
+    if row.state == "open":
+        layouts.seal(row.id, row.epoch)  # only a sealed pack can be repaired
+    elif row.lost_ranges and not found.bounds:
+        enqueue(REPAIR, row.id)
 
 
 async def _verify_all(row: SegmentRow, expected: Expected, here: Storage) -> dict[int, Verdict]:

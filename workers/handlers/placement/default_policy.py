@@ -44,9 +44,13 @@ USABLE_FREE = 0.8
 
 _SEEDS = [UUID(int=number) for number in range(32)]
 _IN_USE = "SELECT DISTINCT storage_policy FROM segment WHERE state <> 'dead'"
+_HAS_LOSSES = """
+SELECT EXISTS (SELECT FROM lost_extents() JOIN version v ON v.id = version_id WHERE bucket_id = %s)
+"""
 _PAGE = """
 SELECT key, rank, storage_class, tiering ->> 'level', storage_policy,
        CASE WHEN storage_policy = ANY (%s) AND EXISTS (SELECT FROM extent WHERE version_id = v.id)
+                 AND id NOT IN (SELECT version_id FROM lost_extents() WHERE part_id IS NULL)
             THEN size END
   FROM version v WHERE bucket_id = %s AND (key, rank) > (%s, %s) ORDER BY key, rank LIMIT %s
 """
@@ -146,6 +150,8 @@ class _Scan:
 
     def _has_settled(self, row: Bucket, target: str) -> bool:
         assert row.policy_changed is not None
+        if statements.one(_HAS_LOSSES, row.pk):
+            return False  # they are re-encoded if they become readable again
         uploads = Upload.objects.filter(bucket_id=row.pk, state="open")
         names = uploads.values_list("storage_policy", flat=True).distinct()
         return abs(clock.now() - row.policy_changed) > SETTLE and not any(

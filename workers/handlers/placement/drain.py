@@ -3,6 +3,7 @@
 from collections.abc import Iterator
 from typing import Any
 
+from objects.maintenance import rewrite
 from objstore_core.base import clock
 from objstore_core.base.config import config
 from objstore_core.base.errors import (
@@ -12,17 +13,21 @@ from objstore_core.base.wording import counted
 from objstore_core.jobs.catalogue import DRAIN, JOURNAL
 from objstore_core.jobs.enqueue import enqueue
 from objstore_core.jobs.step import NotYet, Step
+from storage_nodes.cluster import default_policy
 from storage_nodes.cluster.balance import Planner
 from storage_nodes.cluster.draining import ON_DRIVE
+from storage_nodes.cluster.placement import in_group
 from storage_nodes.formats.shard_name import JournalName
 from storage_nodes.journal import files as journal_files
 from storage_nodes.maintenance import layouts
-from storage_nodes.maintenance.layouts import AT_REST
+from storage_nodes.maintenance.layouts import AT_REST, SegmentRow
 from storage_nodes.models import Drive
+from storage_nodes.policy import policy
 from storage_nodes.stores.base import ShardStore
 from workers.handlers.journaling.journal import TEND
 from workers.handlers.journaling.journal_copies import Spreader
 from workers.handlers.placement.moves import move_shard
+from workers.handlers.segments import compact
 from workers.helpers.holding import wait_if_held
 from workers.helpers.storage import Storage, run, storage
 from workers.runtime.context import Context
@@ -51,6 +56,8 @@ def drain(subject: str, cursor: Any, context: Context) -> Iterator[Step]:
             continue
         move = planner.evacuate(row, row.drives.index(drive), "drain")
         moved = move is not None and move_shard(row, move, here, context)
+        if move is None and row.lost_ranges:
+            moved = _narrow(row, leaving, here, context)
         done += moved
         step = Step(done=done, total=max(done, total), cursor=[done, total, str(row.id), 0])
         yield from limit.after(moved * row.shard_bytes, step)
@@ -69,6 +76,17 @@ def drain(subject: str, cursor: Any, context: Context) -> Iterator[Step]:
             raise NotYet(f"journal files left: {error}", after_s=RETRY_S) from error
     context.check()
     draining.filter(pk=drive).update(drained_at=clock.now())
+
+
+def _narrow(row: SegmentRow, leaving: set[int], here: Storage, context: Context) -> bool:
+    """Fit a damaged segment to fewer drives, which `reencode` cannot do for its lost versions."""
+    wanted = policy(default_policy.current())
+    staying = {one.id for one in in_group(list(here.drives.values()), row.rules)} - leaving
+    if wanted.group != row.rules.group or not wanted.width <= len(staying) < len(row.drives):
+        return False
+    if rewrite.named(row.id).has_raw:
+        return False  # such bytes have no checksums that could move with them
+    return compact.rewrite_damaged(row, wanted.name, here, context)
 
 
 def _move_journal(drive: int, leaving: set[int], first: int, here: Storage) -> Iterator[int]:

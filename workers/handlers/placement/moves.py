@@ -5,9 +5,11 @@ compare-and-set. The old file stays readable for the grace period. A crash leave
 """
 
 import logging
+from contextlib import suppress
 
 from objstore_core.base.config import config
 from objstore_core.base.errors import (
+    NotEnoughShards,
     StoreError,
 )
 from objstore_core.base.observability import metrics
@@ -17,6 +19,7 @@ from storage_nodes.maintenance import layouts, rebuild
 from storage_nodes.maintenance.copies import Copies
 from storage_nodes.maintenance.layouts import SegmentRow
 from workers.handlers.integrity import repair
+from workers.helpers import salvaging
 from workers.helpers.adoption import layout_of
 from workers.helpers.storage import Storage, run
 from workers.runtime.context import Context
@@ -29,7 +32,7 @@ def move_shard(row: SegmentRow, move: Move, here: Storage, context: Context) -> 
     if not layouts.begin_shard(row, move.index, move.drive):
         return False
     try:
-        if not run(_write(layout_of(row, here), move, here)):
+        if not _copy(row, move, here):
             return False
     except (StoreError, OSError, KeyError) as error:
         about = {"segment": str(row.id), "drive": move.drive, "why": str(error)}
@@ -42,6 +45,14 @@ def move_shard(row: SegmentRow, move: Move, here: Storage, context: Context) -> 
         return False
     metrics.moved_bytes.add((move.reason,), row.shard_bytes)
     return True
+
+
+def _copy(row: SegmentRow, move: Move, here: Storage) -> bool:
+    with suppress(NotEnoughShards):
+        if not row.lost_ranges and run(_write(layout_of(row, here), move, here)):
+            return True
+    # Only a drain is worth giving up a file whose bad sectors may become readable again.
+    return move.reason == "drain" and salvaging.copy_shard(row, move.index, move.drive, here)
 
 
 async def _write(shards: CodedLayout | Copies, move: Move, here: Storage) -> bool:

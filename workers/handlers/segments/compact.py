@@ -28,8 +28,9 @@ from storage_nodes.maintenance import coded_space, copies, layouts
 from storage_nodes.maintenance.gather import Gathering
 from storage_nodes.maintenance.layouts import SegmentRow
 from storage_nodes.policy import policy
+from storage_nodes.salvage import stripes
 from storage_nodes.stores.base import Purpose
-from workers.helpers import targets
+from workers.helpers import salvaging, targets
 from workers.helpers.adoption import layout_of
 from workers.helpers.holding import wait_if_held
 from workers.helpers.storage import Storage, run, storage
@@ -85,6 +86,14 @@ def rewrite_all(segments: Sequence[Sparse], here: Storage, context: Context) -> 
         yield _move(group, here, context, is_for_room=False)
 
 
+def rewrite_damaged(row: SegmentRow, policy_name: str, here: Storage, context: Context) -> bool:
+    """Move what is left of one segment into a new one under this policy."""
+    one = Sparse(
+        id=row.id, policy=policy_name, size=row.size, named=row.size, extents=0, is_damaged=True
+    )
+    return bool(_move([one], here, context, is_for_room=False))
+
+
 def read_space(row: SegmentRow, here: Storage, bad: dict[int, str]) -> bytearray:
     """A segment's whole address space. `bad` is told which shards were missing or corrupt."""
     layout = layout_of(row, here)
@@ -99,6 +108,9 @@ def _together(sparse: Sequence[Sparse], here: Storage) -> Iterator[list[Sparse]]
     groups: dict[str, list[Sparse]] = {}
     for one in sparse:
         if one.extents > targets.MOST_EXTENTS:
+            continue
+        if one.is_damaged:
+            yield [one]
             continue
         group = groups.setdefault(one.policy, [])
         if group and (
@@ -125,9 +137,15 @@ def _move(
         drives = targets.full_drives_for(gathering.target, wanted, here)
     if len(drives) < wanted.width:
         return 0  # the next round may find more
-    taken = [row for one in group if (row := _take(one.id, gathering, here)) is not None]
+    taken = [row for one in group if (row := _take(one, gathering, here)) is not None]
     if not gathering.content:
         return 0  # all of it was deleted meanwhile: collect will bury them
+    if (
+        is_for_room
+        and gathering.bad_blocks
+        and len(gathering.content) >= (taken[0].stored_size or taken[0].size)
+    ):
+        return 0
     try:
         moved = targets.move(gathering, taken, drives, wanted, here, context, purpose)
     except LeaseLost:
@@ -139,21 +157,38 @@ def _move(
     return len(taken) if moved else 0
 
 
-def _take(segment_id: UUID, gathering: Gathering, here: Storage) -> SegmentRow | None:
+def _take(one: Sparse, gathering: Gathering, here: Storage) -> SegmentRow | None:
     """Gather what is named of one segment; None where it cannot be read whole, or has changed."""
-    row = layouts.segment(segment_id)
+    row = layouts.segment(one.id)
     if row is None or row.state not in ("sealed", "stored") or not rewrite.is_accounted(row.id):
         return None
     records, ranges = rewrite.named(row.id).records, rewrite.ranges(row.id)
     bad: dict[int, str] = {}
     try:
+        if one.is_damaged:
+            return _take_damaged(row, gathering, here)
         gathering.take(row.id, records, read_space(row, here, bad), ranges)
     except NotEnoughShards:
         for index, state in bad.items():
             layouts.noticed(row, index, state)  # repair reads through what is on record
-        enqueue(REPAIR, str(row.id))
+        enqueue(REPAIR, str(row.id), detail={"examine": True})
         return None
     except ShardCorrupt as why:
         log.error("Segment skipped by compaction", extra={"segment": str(row.id), "why": str(why)})
+        return None
+    return row
+
+
+def _take_damaged(row: SegmentRow, gathering: Gathering, here: Storage) -> SegmentRow | None:
+    """The gathering must be empty, and takes no other segment."""
+    try:
+        found = salvaging.for_rewrite(row, here)
+        if found.raw_lost:
+            stripes.gather(row, found, gathering)
+        else:
+            gathering.take(row.id, found.records, found.space, found.ranges, takes_losses=True)
+    except NotEnoughShards as why:
+        log.warning("Damaged segment kept", extra={"segment": str(row.id), "why": str(why)})
+        gathering.content = bytearray()
         return None
     return row

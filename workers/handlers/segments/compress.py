@@ -13,8 +13,15 @@ from typing import Any
 
 from objects.maintenance import rewrite
 from objstore_core.base.config import config
-from objstore_core.base.errors import LeaseLost, StoreError
-from objstore_core.jobs.catalogue import COMPRESS
+from objstore_core.base.errors import (
+    LeaseLost,
+    NotEnoughShards,
+    ShardCorrupt,
+    ShardMissing,
+    StoreError,
+)
+from objstore_core.jobs.catalogue import COMPRESS, REPAIR
+from objstore_core.jobs.enqueue import enqueue
 from objstore_core.jobs.step import NotYet, Step
 from storage_nodes.cluster import compression
 from storage_nodes.maintenance import coded_space, copies, layouts
@@ -55,6 +62,8 @@ def compress(subject: str, cursor: Any, context: Context) -> Iterator[Step]:
         except (StoreError, OSError, KeyError) as error:
             about = {"segment": str(listed.id), "why": str(error)}
             log.warning("Segment skipped by compression", extra=about)
+            if isinstance(error, NotEnoughShards | ShardCorrupt | ShardMissing):
+                enqueue(REPAIR, listed.id, detail={"examine": True})
         done += 1
         yield Step(done=done, total=max(done, total), cursor=[str(listed.id), done, total])
 
@@ -67,6 +76,10 @@ def _compress(row: SegmentRow, here: Storage, context: Context) -> None:
         return  # it waits for a repair, a drain or free space
     if not (objects := rewrite.counted([row.id]).get(row.id)):
         return  # `collect` will delete it
+    if row.lost_ranges:
+        # Its files stay as they are, since the damaged bytes may become readable again.
+        layouts.mark_incompressible(row.id)
+        return
     if run(compressor.sampled_ratio(row, here.stores.__getitem__)) > compressor.MAX_RATIO:
         layouts.mark_incompressible(row.id)
         return

@@ -29,7 +29,8 @@ from storage_nodes.maintenance.gather import Gathering, gathered_size
 from storage_nodes.maintenance.layouts import SegmentRow
 from storage_nodes.policy import StoragePolicy, policy
 from storage_nodes.stores.base import Purpose
-from workers.helpers import targets
+from workers.handlers.segments import compact
+from workers.helpers import salvaging, targets
 from workers.helpers.named import copies_of
 from workers.helpers.storage import Storage, run, storage
 from workers.runtime.context import Context
@@ -66,6 +67,11 @@ def encode(subject: str, cursor: Any, context: Context) -> Iterator[Step]:
         return
     CLAIMED.hit()
     here = storage()
+    if row.lost_ranges:
+        _drives(row.id, wanted, here)
+        if not compact.rewrite_damaged(row, row.policy, here, context):
+            raise NotYet(UNREADABLE, after_s=salvaging.retry_s(row))
+        return
     sources = _with_neighbours(row)
     if not all(rewrite.is_accounted(one.id) for one in sources):
         raise NotYet("waiting for a check of the metadata", after_s=COPIES_AFTER_S)
@@ -189,7 +195,7 @@ def _read(source: Copies, here: Storage) -> Space | None:
     try:
         return run(copies.read(source, here.stores))
     except NotEnoughShards:
-        enqueue(REPAIR, source.segment)
+        enqueue(REPAIR, source.segment, detail={"examine": True})
         return None
 
 

@@ -23,6 +23,7 @@ from storage_nodes.maintenance.copies import READ_SIZE
 from storage_nodes.maintenance.layouts import SegmentRow
 from storage_nodes.stores.base import ShardStore
 from workers.handlers.segments import compact
+from workers.helpers import salvaging
 from workers.helpers.holding import wait_if_held
 from workers.helpers.storage import Storage, run, storage
 from workers.runtime.context import Context
@@ -56,12 +57,17 @@ def erase(subject: str, cursor: Any, context: Context) -> Iterator[Step]:
 
 
 def _holds_deleted_bytes(row: SegmentRow, found: Contents, here: Storage) -> bool:
+    left = salvaging.examine(row, here) if row.lost_ranges else None
+    if left is not None and left.files.are_gone:
+        return False
     if found.named_before is None and row.layout == "replicated" and _has_tail(row, here):
         return True
     if not found.gaps:
         return False
     if found.named_before is not None:
         return found.named_before != found.segment.named
+    if left is not None and left.raw_lost and not row.stored_size:
+        return not run(salvaging.is_blank(row, found.gaps, here))  # a rewrite leaves such gaps
     if any(stop - start >= GROUP_ALIGNMENT for start, stop in found.gaps):
         return True
     # A pack pads each group of records with zeros, and a small record fits into such a gap.

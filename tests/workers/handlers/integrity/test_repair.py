@@ -127,11 +127,12 @@ def test_a_copy_removed_is_put_back_with_every_record_but_one_that_verifies_nowh
     spoil_in(drives, row, gone, 0, 1)
     drives.remove(row.drives[2])
 
-    for _ in range(2):
-        with pytest.raises(NotYet, match="in every copy"):
-            perform(repair.repair, pack.id)
+    with pytest.raises(NotYet, match="in every copy"):
+        perform(repair.repair, pack.id)
+    perform(repair.repair, pack.id)
 
     after = layouts.segment(pack.id)
+    assert after.lost_ranges
     assert after.drives[:2] == row.drives[:2]
     assert after.drives[2] not in row.drives
     # Without what is lost, the new copy alone is as good as any.

@@ -8,14 +8,11 @@ import pytest
 from django.core.management import CommandError
 
 from objects import blocking
-from objects.metadata.found import locations_of
 from objects.services.versions import durability
 from objstore_core.base import failpoints
-from objstore_core.base.config import config, override
-from objstore_core.base.db.pools import Lanes
+from objstore_core.base.config import override
 from objstore_core.base.errors import NotEnoughShards
 from objstore_core.base.io import bridge
-from objstore_core.base.names import new_id
 from objstore_core.django_helpers import statements
 from objstore_core.jobs.models import Job
 from storage_nodes.cluster import compression, space
@@ -25,11 +22,10 @@ from storage_nodes.formats.shard_file import HEADER_SIZE
 from storage_nodes.maintenance import coded_space, compressor, layouts
 from storage_nodes.models import Segment
 from storage_nodes.read import compressed
-from storage_nodes.segment_rows import SegmentRows
-from storage_nodes.segments import Segments
 from tests.support.commands import run_json
 from tests.support.compressible import text
-from tests.support.drives import SealedPack, ask, forget, located
+from tests.support.drives import forget, located
+from tests.support.job_bench import Bench, place
 from tests.support.sparse import leave
 from tests.support.work import Claim, perform, rounds_of
 from workers.handlers.integrity.repair import repair
@@ -38,57 +34,10 @@ from workers.handlers.placement.moves import move_shard
 from workers.handlers.segments.collect import collect
 from workers.handlers.segments.compact import compact, read_space
 from workers.handlers.segments.compress import compress
-from workers.handlers.segments.encode import encode
 from workers.handlers.segments.erase import erase
 
 pytestmark = pytest.mark.usefixtures("journaled", "at_once")
-LENGTHS = [1, 4096, 65_536, 65_537, 400_000]
 POLICIES = ["ec-6-3", "rep-3", "rep-1"]
-
-
-class Bench:
-    """A gateway's segments on the workers' drives."""
-
-    def __init__(self, drives):
-        self.drives, self.lanes = drives, Lanes(config().database)
-        fleet = SimpleNamespace(
-            cluster=drives.cluster, healthy=drives.writable, store=drives.everything.get
-        )
-        rows = SegmentRows(self.lanes, self.lanes, owner="test", lease_s=60)
-        self.segments = Segments(rows, fleet, config())
-
-    def pack(self, policy="ec-6-3", lengths=LENGTHS, is_text=True, seed=1):
-        pack = SealedPack(self.drives, lengths, policy=policy, is_text=is_text, seed=seed)
-        if policy == "rep-1":
-            Segment.objects.filter(pk=pack.id).update(drives=[1], confirmed=None)
-        perform(encode, pack.id)
-        return pack
-
-    def upload(self, body, policy):
-        """A large body, in a segment of its own."""
-        version, writer = new_id(), bridge.run(self.segments.write(policy, "strict"))
-        bridge.run(writer.feed(body))
-        for position, one in enumerate(bridge.run(writer.finish())):
-            ask("SELECT segments_stored(%s)", [one.segment_id])
-            statements.changed(
-                'INSERT INTO extent (version_id, position, segment_id, "offset", record_size, skip,'
-                " length) VALUES (%s, %s, %s, %s, %s, 0, %s)",
-                *(version, position, one.segment_id, one.offset, one.record_size, one.length),
-            )
-        return version
-
-    def stream(self, version, start, stop):
-        async def locate():
-            return locations_of(
-                (await self.lanes.fetch("misc", "SELECT locate(%s)", [version]))[0][0]
-            )
-
-        return self.segments.stream(bridge.run(locate()), start, stop, locate)
-
-    def assert_reads(self, payloads):
-        for version, body in payloads.items():
-            for _ in ("cold", "with open shards"):
-                assert bridge.run(self.segments.read(place(version), 0, len(body))) == body
 
 
 @pytest.fixture
@@ -97,10 +46,6 @@ def bench(drives):
     yield made
     bridge.run(made.segments.close())
     bridge.run(made.lanes.close())
-
-
-def place(version):
-    return locations_of(statements.one("SELECT locate(%s)", version))[0]
 
 
 def turn(enabled):

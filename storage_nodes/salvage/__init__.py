@@ -1,0 +1,1 @@
+"""Reading, recording and preserving what is left of segments that are damaged beyond repair."""

@@ -1,0 +1,76 @@
+"""What jobs do with a segment that is damaged beyond its redundancy."""
+
+from __future__ import annotations
+
+from objstore_core.base.config import config
+from objstore_core.base.errors import NotEnoughShards
+from objstore_core.django_helpers import statements
+from storage_nodes.maintenance.layouts import SegmentRow
+from storage_nodes.maintenance.rebuild import PIECE
+from storage_nodes.salvage import losses, shards
+from storage_nodes.salvage.assessment import Assessment
+from storage_nodes.salvage.content import Content, Span
+from storage_nodes.salvage.files import SegmentFiles
+from workers.helpers.storage import Storage, run
+
+_FIRST_RETRY_S, _LONGEST_RETRY_S = 15.0, 3600.0
+_AGE = "SELECT extract(epoch FROM now() - lost_since)::float8 FROM segment WHERE id = %s"
+
+
+def retry_s(row: SegmentRow) -> float:
+    """How long a job waits for lost data. It grows, since each attempt reads the whole segment."""
+    age_s: float = statements.one(_AGE, row.id) or 0.0
+    return min(max(_FIRST_RETRY_S, age_s / 4), _LONGEST_RETRY_S)
+
+
+def examine(row: SegmentRow, here: Storage) -> Assessment | None:
+    """Read the segment and record its losses. None if that cannot be decided now."""
+    return losses.examine(row, here.stores.__getitem__, here.is_removed)
+
+
+def for_rewrite(row: SegmentRow, here: Storage) -> Assessment:
+    """All that is left of a segment. Raises `NotEnoughShards` if its files may yet give more."""
+    found = examine(row, here)
+    if found is None or not losses.may_replace_files(row.id, found, config().jobs.trash_s):
+        raise NotEnoughShards(segment=row.id)
+    if found.lacks_index or not found.files.readers:
+        raise NotEnoughShards("A rewrite would keep nothing of the segment.", segment=row.id)
+    if found.bounds and losses.has_intact_predecessor(row):
+        raise NotEnoughShards("Older files may have the lost bytes.", segment=row.id)
+    return found
+
+
+def best_file(
+    row: SegmentRow, index: int, found: Assessment, here: Storage
+) -> tuple[bytearray, bool]:
+    """A shard's file with all that can be restored, and whether it improves on the present one."""
+    drives = [0 if here.is_removed(drive) else drive for drive in row.drives]
+
+    async def read() -> tuple[bytearray, bool]:
+        async with SegmentFiles(row.id, row.epoch, drives, here.stores.__getitem__) as files:
+            return await shards.best_file(row, here.cluster, index, files, found)
+
+    return run(read())
+
+
+def copy_shard(row: SegmentRow, index: int, drive: int, here: Storage) -> bool:
+    """Write what is left of a shard to another drive. False if its file may yet give more."""
+    found = examine(row, here)
+    if found is None or not losses.may_replace_files(row.id, found, wait_s=0):
+        return False
+    image, _ = best_file(row, index, found, here)
+    run(shards.publish(found.files.names[index], image, here.stores[drive]))
+    return True
+
+
+async def is_blank(row: SegmentRow, gaps: list[Span], here: Storage) -> bool:
+    """Whether these ranges of a coded segment hold only zeros."""
+    async with SegmentFiles(row.id, row.epoch, row.drives, here.stores.__getitem__) as files:
+        content = Content(files, row)
+        for start, stop in gaps:
+            for at in range(start, stop, PIECE):
+                for variant in content.variants:
+                    data, _ = await content.read(at, min(at + PIECE, stop), variant)
+                    if data.count(0) < len(data):
+                        return False
+        return files.is_complete
