@@ -7,6 +7,8 @@ version (the door has looked it up), shards and decoding (storage_nodes).
 from __future__ import annotations
 
 from collections.abc import Sequence
+from operator import attrgetter
+from typing import NoReturn
 
 from buckets.configuration.replication import REPLICA
 from objects.encryption import data_keys, small_objects
@@ -18,9 +20,11 @@ from objects.tiers import remote
 from objects.tiers.stream import VersionStream
 from objects.values.chunks import CHUNK_BYTES, PIECE_BYTES, Decryptor
 from objects.values.envelope import Envelope
+from objstore_core.base.db.pools import MISC
 from objstore_core.base.errors import (
     DataLost,
     DecryptionFailed,
+    InternalError,
     InvalidObjectState,
     NotEnoughShards,
 )
@@ -29,6 +33,7 @@ from objstore_core.base.ranges import ByteRange
 
 # Up to this many bytes are read in one piece, without a stream, if memory allows.
 WHOLE = 1 << 20
+_LENGTH = attrgetter("length")
 
 
 class Reading:
@@ -148,21 +153,29 @@ async def open_stored(store: Store, version: VersionView, part: ByteRange | None
     recent = store.recent.body(version.id) if is_cached else None
     if recent is not None:
         return Reading(version, start, stop, recent if part is None else recent[start:stop])
-    size = stop - start
+    size, locations = stop - start, version.locations
+    if locations and sum(map(_LENGTH, locations)) < max(stop, version.size):
+        await refuse_incomplete(store)
     if size > CHUNK_BYTES and (size > WHOLE or not transfers.try_hold(size)):
         await transfers.admit(_held_bytes(version))
-        stream = VersionStream(store, version, start, stop, version.locations)
+        stream = VersionStream(store, version, start, stop, locations)
         try:
             return Reading(version, start, stop, None, stream, await stream.first())
         except BaseException:
             await stream.close()
             raise
-    if version.size > PIECE_BYTES and not version.locations:
+    if version.size > PIECE_BYTES and not locations:
         await transfers.admit(_held_bytes(version))  # a tier is read in whole chunks
     whole = await read_whole(store, version, start, stop)
     if part is None and is_cached:
         store.recent.keep(version.id, whole)
     return Reading(version, start, stop, whole)
+
+
+async def refuse_incomplete(store: Store) -> NoReturn:
+    """For a version that has lost extent rows. The others would give bytes of the wrong offset."""
+    await store.lanes.fetch(MISC, "SELECT metadata_suspect()", writes=True)
+    raise InternalError("The object's metadata is incomplete. A check of the database is queued.")
 
 
 def _held_bytes(version: VersionView) -> int:
@@ -176,9 +189,9 @@ async def read_whole(store: Store, version: VersionView, start: int, stop: int) 
     """A short range in one piece; looks again once when its segments were rewritten meanwhile."""
     if start == stop:
         return b""
-    if version.locations:
+    if locations := version.locations:
         try:
-            return await read_located(store, version.locations, start, stop)
+            return await read_located(store, locations, start, stop)
         except DataLost:
             if version.tiering.copy is None:
                 raise

@@ -27,8 +27,9 @@ CREATE TRIGGER ledger_insert AFTER INSERT ON extent REFERENCING NEW TABLE AS add
     FOR EACH STATEMENT EXECUTE FUNCTION ledger_extents();
 CREATE TRIGGER ledger_delete AFTER DELETE ON extent REFERENCING OLD TABLE AS removed
     FOR EACH STATEMENT EXECUTE FUNCTION ledger_extents();
-CREATE TRIGGER ledger_update AFTER UPDATE OF segment_id, "offset", length ON extent
-    FOR EACH ROW EXECUTE FUNCTION ledger_extents();
+CREATE TRIGGER ledger_update AFTER UPDATE ON extent
+    REFERENCING OLD TABLE AS removed NEW TABLE AS added
+    FOR EACH STATEMENT EXECUTE FUNCTION ledger_extents();
 """
 REVERSE = """
 DROP FUNCTION ledger_extents, ledger_segment CASCADE;

@@ -11,7 +11,9 @@ BEGIN
         INSERT INTO extent_delta SELECT segment_id, -1, -"offset" - length FROM removed;
     ELSE
         INSERT INTO extent_delta
-        VALUES (OLD.segment_id, -1, -OLD."offset" - OLD.length), (NEW.segment_id, 1, NEW."offset" + NEW.length);
+        SELECT segment_id, sum(sign), sum(sign * ("offset" + length))
+          FROM (SELECT *, 1 AS sign FROM added UNION ALL SELECT *, -1 FROM removed) changed
+         GROUP BY 1 HAVING sum(sign) <> 0 OR sum(sign * ("offset" + length)) <> 0;
     END IF;
     RETURN NULL;
 END
@@ -79,5 +81,15 @@ BEGIN
         RETURN false;
     END IF;
     RETURN segment_is_accounted(the_id);
+END
+$$;
+
+-- For whoever passes extents on to a new version. The journal would take a lost row for a deleted one.
+CREATE OR REPLACE FUNCTION require_extents(owner uuid, extents jsonb, size bigint) RETURNS void
+LANGUAGE plpgsql AS $$
+BEGIN
+    IF (SELECT coalesce(sum((one ->> 4)::bigint), 0) FROM jsonb_array_elements(extents) one) < size THEN
+        RAISE data_corrupted USING MESSAGE = format('extents of %s are missing', owner);
+    END IF;
 END
 $$;

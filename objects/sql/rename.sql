@@ -48,6 +48,9 @@ BEGIN
                            THEN one -> 'encryption' ELSE old.encryption END,
         'extents', to_jsonb(ARRAY(SELECT jsonb_build_array(segment_id, "offset", record_size, skip, length)
                                   FROM extent WHERE version_id = old.id ORDER BY position)));
+    IF old.tiering ->> 'copy' IS NULL OR body -> 'extents' <> '[]' THEN
+        PERFORM require_extents(old.id, body -> 'extents', coalesce((old.encryption ->> 'stored_size')::bigint, old.size));
+    END IF;
     -- For the audit records of both changes.
     PERFORM set_config('objstore.audit_detail', jsonb_build_object(
         'rename', jsonb_build_object('from', old.key, 'to', body -> 'key'))::text, true);

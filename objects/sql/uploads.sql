@@ -136,6 +136,7 @@ BEGIN
     SELECT coalesce(jsonb_agg(
         jsonb_build_array(segment_id, "offset", record_size, skip, length) ORDER BY position), '[]')
     INTO extents FROM extent WHERE version_id = made.id;
+    PERFORM require_extents(the_upload, extents, coalesce((made.encryption ->> 'stored_size')::bigint, made.size));
     INSERT INTO change (kind, bucket_id, key, seq, body) VALUES (
         'complete', made.bucket_id, made.key, result.seq,
         (body - 'part_ids') || jsonb_build_object(

@@ -104,10 +104,10 @@ class Recovery:
 
     def _replace_damaged(self) -> None:
         damage = self._facts.database.damage
-        with opened(self._drives) as directories:
-            can_run = last_changes.salvage(self._home.database, directories)
-        former = None
+        can_run, former = True, None
         try:
+            with opened(self._drives) as directories:
+                can_run = last_changes.salvage(self._home.database, directories)
             if not history.find(open_all(self._drives)[0]):
                 raise ConfigurationError(refusals.of_damage(damage).message)
             former = database_files.set_aside(self._home, "damaged")

@@ -30,6 +30,7 @@ from objstore_site.system.complaint import Complaint
 from objstore_site.system.waiting import NotInTime
 from storage_nodes.formats.shard_name import JournalName
 from storage_nodes.journal import files, queries
+from storage_nodes.journal.checking.findings import ANSWERING
 from storage_nodes.journal.format import Encoder, JournalHeader, Place
 from storage_nodes.journal.rebuild import history, new_history
 from storage_nodes.journal.rebuild.directories import Directory
@@ -50,6 +51,10 @@ SELECT number, xid::text::bigint, id FROM journal_state
 _HAS_CHANGE = "SELECT FROM change WHERE (xid, id) = (%s::text::xid8, %s)"
 _HAS_LATER_CHANGE = "SELECT FROM change WHERE (xid, id) > (%s::text::xid8, %s) LIMIT 1"
 _HAS_SERVED = "SELECT FROM database_history WHERE is_current AND cause = 'start'"
+_HAS_LATER_WORK = """
+SELECT FROM change WHERE id > %s AND (key IS NOT NULL OR body ->> 'table' = ANY (%s)) LIMIT 1
+"""
+_AROUND_DAMAGE = "SET enable_indexscan = off; SET enable_bitmapscan = off"
 _OUTDATED = "it is older than the data on the drives"
 
 
@@ -114,21 +119,34 @@ def complete_journal(connection: Connection, directories: Sequence[Directory]) -
 def salvage(data: Path, directories: Sequence[Directory]) -> bool:
     """Journal the last changes that a damaged database can still give. Returns whether it runs.
 
-    This does not rely on its own record of the journal, which may be what is damaged.
+    This does not rely on its own record of the journal, which may be what is damaged. Raises
+    `ConfigurationError` if it runs, and has changes that a rebuild would lose.
     """
     can_run = False
     with suppress(_Unusable, psycopg.Error), embedded(data) as connection:
         can_run = True
-        journal = history.find(directories)
-        if journal is not None and _is_continued_by(journal, connection):
-            number = max(one.name.number for one in (journal.snapshot, *journal.segments)) + 1
-            try:
-                _copy_after(connection, directories, journal, number, journal.last)
-            except _NotCopied as error:
-                raise ConfigurationError(
-                    f"The damaged database has changes that cannot be journaled: {error}."
-                ) from None
+        try:
+            _salvage(connection, directories)
+        except psycopg.Error:
+            connection.execute(_AROUND_DAMAGE)
+            _salvage(connection, directories)
     return can_run
+
+
+def _salvage(connection: Connection, directories: Sequence[Directory]) -> None:
+    if (journal := history.find(directories)) is None:
+        return
+    try:
+        if _is_continued_by(journal, connection):
+            number = max(one.name.number for one in (journal.snapshot, *journal.segments)) + 1
+            _copy_after(connection, directories, journal, number, journal.last)
+            return
+        next(journal.snapshot_rows(), None)  # reads `about`
+        last_id = max(journal.last.id, int(str(journal.about["change_id_seq"])))
+        if connection.execute(_HAS_LATER_WORK, (last_id, sorted(ANSWERING))).rowcount:
+            raise _NotCopied("the drives have no snapshot of this database yet")
+    except _NotCopied as error:
+        raise ConfigurationError(f"Its last changes cannot be journaled: {error}.") from None
 
 
 def _is_continued_by(journal: history.History, connection: Connection) -> bool:

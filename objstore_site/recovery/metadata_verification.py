@@ -5,6 +5,7 @@ from __future__ import annotations
 from dataclasses import dataclass, field
 
 from objstore_core.base.db.damage import DatabaseDamaged
+from objstore_core.jobs.step import NotYet
 from storage_nodes.journal.checking.findings import JournalUnreachable
 from workers.handlers.integrity.scrub_metadata import scrub
 
@@ -31,7 +32,7 @@ def verify(*, repair: bool) -> Verification:
         outcome = scrub(repair=repair)
     except DatabaseDamaged as damage:
         return Verification(damaged=True, problem=f"The database is damaged. {damage}")
-    except JournalUnreachable as error:
+    except (JournalUnreachable, NotYet) as error:
         return Verification(problem=f"The database was not compared with the journal. {error}")
     if outcome.journal_problem and outcome.has_snapshot:
         queued = " A new snapshot is queued." if repair else ""

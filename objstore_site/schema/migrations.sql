@@ -1471,6 +1471,12 @@ BEGIN
     IF it.id IS NULL OR it.trashed_at IS NOT NULL OR it.not_before > clock_timestamp() THEN
         RETURN '{}';
     END IF;
+    -- An account without its segment means that the row is lost, and it may name these files.
+    IF EXISTS (SELECT FROM segment_account WHERE segment_id = it.segment_id AND extents > 0)
+       AND NOT EXISTS (SELECT FROM segment WHERE id = it.segment_id) THEN
+        PERFORM metadata_suspect();
+        RETURN '{}';
+    END IF;
     UPDATE retired_layout SET claimed_at = clock_timestamp() WHERE id = the_row;
     SELECT drives INTO live FROM segment
      WHERE id = it.segment_id AND epoch = it.epoch AND state <> 'dead' FOR SHARE;
@@ -2518,6 +2524,7 @@ BEGIN
     SELECT coalesce(jsonb_agg(
         jsonb_build_array(segment_id, "offset", record_size, skip, length) ORDER BY position), '[]')
     INTO extents FROM extent WHERE version_id = made.id;
+    PERFORM require_extents(the_upload, extents, coalesce((made.encryption ->> 'stored_size')::bigint, made.size));
     INSERT INTO change (kind, bucket_id, key, seq, body) VALUES (
         'complete', made.bucket_id, made.key, result.seq,
         (body - 'part_ids') || jsonb_build_object(
@@ -4150,6 +4157,7 @@ BEGIN
     SELECT coalesce(jsonb_agg(
         jsonb_build_array(segment_id, "offset", record_size, skip, length) ORDER BY position), '[]')
     INTO extents FROM extent WHERE version_id = made.id;
+    PERFORM require_extents(the_upload, extents, coalesce((made.encryption ->> 'stored_size')::bigint, made.size));
     INSERT INTO change (kind, bucket_id, key, seq, body) VALUES (
         'complete', made.bucket_id, made.key, result.seq,
         (body - 'part_ids') || jsonb_build_object(
@@ -5097,8 +5105,9 @@ CREATE TRIGGER ledger_insert AFTER INSERT ON extent REFERENCING NEW TABLE AS add
     FOR EACH STATEMENT EXECUTE FUNCTION ledger_extents();
 CREATE TRIGGER ledger_delete AFTER DELETE ON extent REFERENCING OLD TABLE AS removed
     FOR EACH STATEMENT EXECUTE FUNCTION ledger_extents();
-CREATE TRIGGER ledger_update AFTER UPDATE OF segment_id, "offset", length ON extent
-    FOR EACH ROW EXECUTE FUNCTION ledger_extents();
+CREATE TRIGGER ledger_update AFTER UPDATE ON extent
+    REFERENCING OLD TABLE AS removed NEW TABLE AS added
+    FOR EACH STATEMENT EXECUTE FUNCTION ledger_extents();
 
 -- migration objstore_audit.0001_initial
 CREATE TABLE "audit_trail" ("id" uuid NOT NULL PRIMARY KEY, "source_id" uuid NOT NULL, "name" text NOT NULL, "tenant_id" uuid NOT NULL, "account_id" text NOT NULL, "canonical_id" text NOT NULL, "document" jsonb NOT NULL, "backlog" bigint DEFAULT 0 NOT NULL, "last_error" text DEFAULT '' NOT NULL);

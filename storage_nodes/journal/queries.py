@@ -87,6 +87,7 @@ SELECT jsonb_build_object(
     'change_id_seq', (SELECT last_value FROM change_id_seq),
     'layout_epoch_seq', (SELECT last_value FROM layout_epoch_seq))::text
 """
+_ABOUT = f"SELECT (({SEQUENCES})::jsonb || jsonb_build_object('tables', %s::text[]))::text"
 ADVANCE = """
 UPDATE journal_state SET
     number = number + 1, xid = %(to_xid)s::text::xid8, id = %(to_id)s, copied = now(),
@@ -271,7 +272,7 @@ class Snapshot:
         self.connection = conninfo.connect(config().database, "objstore journal", required=PATIENCE)
         self.connection.isolation_level = psycopg.IsolationLevel.REPEATABLE_READ
         self.connection.read_only = True
-        row = self.connection.execute(SEQUENCES).fetchone()
+        row = self.connection.execute(_ABOUT, [list(BY_NAME)]).fetchone()
         assert row is not None
         # What transactions it sees, when it was taken, and how far the sequences had run.
         self.about: str = row[0]

@@ -212,6 +212,12 @@ BEGIN
     IF it.id IS NULL OR it.trashed_at IS NOT NULL OR it.not_before > clock_timestamp() THEN
         RETURN '{}';
     END IF;
+    -- An account without its segment means that the row is lost, and it may name these files.
+    IF EXISTS (SELECT FROM segment_account WHERE segment_id = it.segment_id AND extents > 0)
+       AND NOT EXISTS (SELECT FROM segment WHERE id = it.segment_id) THEN
+        PERFORM metadata_suspect();
+        RETURN '{}';
+    END IF;
     UPDATE retired_layout SET claimed_at = clock_timestamp() WHERE id = the_row;
     SELECT drives INTO live FROM segment
      WHERE id = it.segment_id AND epoch = it.epoch AND state <> 'dead' FOR SHARE;

@@ -25,6 +25,7 @@ _UNCODED_DAMAGE = re.compile(
 _UNCODED_ENVIRONMENT = re.compile(
     "Permission denied|No space left|Read-only file|Too many open|quota exceeded"
     "|could not (write|fsync|extend|create|load library|access file|resize)|Stale file handle"
+    "|could not (open|read|seek|stat) .*: (?!No such file|Input/output|read |Structure|Bad mess)"
 )
 # Errors of these classes cannot come from reading an intact database with a correct statement.
 _UNEXPLAINED = ("XX", "58", "42", "22", "23", "3F")

@@ -243,6 +243,8 @@ BEGIN
                      ORDER BY p.place, e.position) INTO extents
     FROM unnest(listed) WITH ORDINALITY AS p (id, place),
          LATERAL (SELECT * FROM extent WHERE part_id = p.id OFFSET 0) e;
+    PERFORM require_extents(the_upload, extents, (
+        SELECT sum((SELECT size FROM part p WHERE p.id = wanted.id))::bigint FROM unnest(listed) AS wanted (id)));
     PERFORM commit_abort(
         jsonb_build_object('upload_id', the_upload, 'bucket_id', body -> 'bucket_id', 'key', body -> 'key'), moment);
     RETURN extents;

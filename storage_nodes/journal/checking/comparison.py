@@ -58,7 +58,10 @@ class Comparison:
         self.sequences = {name: int(about[name]) for name in SEQUENCES}
         for change in baseline.changes():
             self._note(change)
+        # During an upgrade, an earlier release takes snapshots without the newly journaled tables.
+        self._tables = {*_HASHED, *about.get("tables", ())}
         for table, row in baseline.rows():
+            self._tables.add(table)
             if table in _HASHED:
                 for one in self._replay.of_snapshot(table, row):
                     self._count(*one, 1)
@@ -82,7 +85,7 @@ class Comparison:
             self._differences[table] = "has a row that the journal does not have"
         elif expected != row:
             # A migration may have added columns since the row was journaled.
-            for column in (row.keys() & expected.keys()) - {*BY_NAME[table].ignore}:
+            for column in (row.keys() & expected.keys()) - {*BY_NAME[table].ignore, "revision"}:
                 if not _is_same(row[column], expected[column]):
                     self._differences[table] = f"differs from the journal in the column {column}"
 
@@ -90,7 +93,7 @@ class Comparison:
         """Raises `DatabaseDamaged`, or `JournalUnusable` if a rebuild would lose versions."""
         if self._has_unjournaled:
             raise JournalUnusable("The journal lacks some of the database's versions.")
-        for table in sorted(BY_NAME, key=lambda name: name not in ANSWERING):
+        for table in sorted(self._tables, key=lambda name: (name not in ANSWERING, name)):
             if missing := self._missing[table]:
                 amount = f"{counted(abs(missing), 'row')} {'fewer' if missing > 0 else 'more'}"
                 raise lost_rows(table, f"has {amount} than the journal")

@@ -11,6 +11,7 @@ from dataclasses import dataclass, field
 from objstore_core.base.config import config
 from objstore_core.base.db import conninfo
 from objstore_core.base.db.conninfo import Connection
+from objstore_core.jobs.step import NotYet
 from storage_nodes.journal import queries
 from storage_nodes.journal.checking import copies, derived, findings, pages
 from storage_nodes.journal.checking.baseline import Baseline
@@ -23,7 +24,11 @@ log = logging.getLogger(__name__)
 
 Pace = Callable[[], None]
 
-_KEEP_ALIVE_S = 60.0
+_LOOK_EVERY_S = 5.0
+_IS_IN_THE_WAY = """
+SELECT FROM pg_locks WHERE locktype = 'advisory' AND objid = x'0B7EC7'::integer
+   AND pg_backend_pid() = ANY (pg_blocking_pids(pid))
+"""
 _LOCK = "SELECT pg_try_advisory_lock(hashtext('metadata_check'))"
 _SNAPSHOT_NUMBER = "SELECT snapshot FROM journal_state WHERE snapshot IS NOT NULL"
 _COMPARED = """
@@ -79,14 +84,13 @@ def check(
         if with_pages:
             outcome.repairs += pages.verify(writer, repair=repair, pace=pace)
         snapshot = stack.enter_context(closing(CheckedSnapshot(source, pace)))
+        if isinstance(snapshot.journal_problem, JournalUnreachable):
+            raise snapshot.journal_problem
         for _ in snapshot.rows():
             pass
         derived.require_unjournaled(snapshot.view)
-        if isinstance(snapshot.journal_problem, JournalUnreachable):
-            raise snapshot.journal_problem
         if snapshot.journal_problem:
-            if writer.execute("SELECT metadata_is_wrong()").fetchone() == (True,):
-                findings.raise_recorded(writer)  # only the journal can refute that
+            findings.raise_recorded(writer)  # only the journal can refute that
             outcome.journal_problem = str(snapshot.journal_problem)
             outcome.has_snapshot = bool(snapshot.view.execute(_SNAPSHOT_NUMBER).rowcount)
         if repair:
@@ -155,7 +159,7 @@ class CheckedSnapshot:
                 self._comparison.finish()
         except JournalUnusable as problem:
             self.journal_problem = problem
-        if self.journal_problem and not isinstance(self.journal_problem, JournalUnreachable):
+        if self.journal_problem:
             derived.require_ledger(self.view)
 
     def settle(self, writer: Connection) -> None:
@@ -171,9 +175,11 @@ class CheckedSnapshot:
 
     def _pace(self) -> None:
         self._outer_pace()
-        if time.monotonic() > self._used_at + _KEEP_ALIVE_S:
+        if time.monotonic() > self._used_at + _LOOK_EVERY_S:
             self._used_at = time.monotonic()
-            self.view.execute("SELECT")
+            # This also keeps the transaction from timing out.
+            if self.view.execute(_IS_IN_THE_WAY).rowcount:
+                raise NotYet("giving way to a migration", after_s=60.0)
 
 
 def require_intact(source: Source) -> None:

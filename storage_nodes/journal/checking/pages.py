@@ -7,6 +7,7 @@ page. Those leave index entries without a row, or rows without an index entry.
 from __future__ import annotations
 
 import struct
+import time
 from array import array
 from collections.abc import Callable, Iterator
 from contextlib import contextmanager, suppress
@@ -70,8 +71,10 @@ SELECT count(pg_temp.get_raw_page(%s, fork, n)) FROM unnest('{fsm,vm}'::text[]) 
 _TARGETS = """
 SELECT place[0]::bigint, max(place[1])::integer FROM (
     SELECT unnest(coalesce(item.tids, ARRAY[item.htid]))::text::point AS place
-      FROM generate_series(%s::bigint, %s::bigint - 1) n,
-           pg_temp.bt_page_items(pg_temp.get_raw_page(%s, n)) item
+      FROM (VALUES (%s::bigint, %s::bigint, %s::text)) step (start, stop, name),
+           generate_series(start, least(stop, pg_relation_size(name::regclass)
+                                              / current_setting('block_size')::int) - 1) n,
+           pg_temp.bt_page_items(pg_temp.get_raw_page(name, n)) item
      WHERE item.tids IS NOT NULL OR item.htid = item.ctid) places
  GROUP BY 1
 """
@@ -125,7 +128,9 @@ def _autocommit(connection: Connection) -> Iterator[None]:
 
 def _confirmed(check: Callable[..., Result], *arguments: Any) -> Result:
     """A concurrent vacuum or schema change can fail a check, but only damage does so each time."""
-    for _ in range(3):
+    for pause_s in (0, 0.01, 0.1):
+        if pause_s:
+            time.sleep(pause_s)
         try:
             return check(*arguments)
         except DatabaseDamaged as error:

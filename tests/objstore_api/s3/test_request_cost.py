@@ -20,7 +20,7 @@ from objstore_core.base.isolation import PACKAGES
 CALLS = {("PUT", "root"): 191, ("GET", "root"): 133, ("PUT", "user"): 195, ("GET", "user"): 136}
 # Statements that PostgreSQL executes, including those inside functions.
 # A single row has more of them than a batch, but simpler ones.
-STATEMENTS = {("PUT", "batch"): 4, ("PUT", "lone"): 9, ("GET", "lone"): 1}
+STATEMENTS = {("PUT", "batch"): 6, ("PUT", "lone"): 11, ("GET", "lone"): 1}
 
 
 def request(api, bucket, method):

@@ -19,7 +19,7 @@ from workers.runtime.pacing import DutyCycle
 from workers.runtime.registry import handles
 
 _SHARE_OF_TIME = 0.25
-_AGAIN_AFTER_S = 60.0
+_AGAIN_AFTER_S = 120.0
 
 
 @handles(SCRUB_METADATA)

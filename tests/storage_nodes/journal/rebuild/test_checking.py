@@ -5,13 +5,16 @@ from contextlib import contextmanager
 import pytest
 
 from objects.maintenance import rewrite
+from objects.services.versions.rename import rename
 from objstore_core.base.db.damage import DatabaseDamaged, WrongAnswers
+from objstore_core.base.errors import InternalError
 from objstore_core.django_helpers import statements
 from objstore_core.jobs.step import NotYet
 from storage_nodes.cluster import holds
 from storage_nodes.journal import queries
-from storage_nodes.journal.checking import pages, scratch
+from storage_nodes.journal.checking import comparison, pages, scratch
 from tests.support.journals import copy_changes
+from tests.support.namespace import acting
 from tests.support.rebuilding import take_snapshot
 from workers.handlers.integrity.scrub_metadata import scrub
 
@@ -151,3 +154,27 @@ def test_a_session_that_returns_after_its_end_is_damage(source):
 
     with pytest.raises(WrongAnswers, match="session"):
         scrub()
+
+
+def test_a_version_that_has_lost_an_extent_is_neither_read_nor_passed_on(source):
+    space = source.bucket("")
+    source.do(space, "put", "key", bytes(100_000))
+    silently("UPDATE extent SET length = 10")
+    who, bucket = acting(source.do(space, "look", "key"))
+
+    with pytest.raises(InternalError, match="incomplete"):
+        source.do(space, "get", "key")
+    with pytest.raises(InternalError):
+        source.run(rename(space.store, who, bucket, "key", "other"))
+
+    assert statements.rows("SELECT key FROM version") == [("key",)]
+
+
+def test_a_table_that_an_earlier_release_left_out_of_its_snapshot_is_no_damage(space, monkeypatch):
+    with monkeypatch.context() as patch:
+        patch.setattr(queries, "TABLES", [one for one in queries.TABLES if one.name != "zone"])
+        patch.setattr(queries, "BY_NAME", {})
+        patch.setattr(comparison.Comparison, "finish", lambda _: None)
+        take_snapshot()
+
+    assert not scrub().journal_problem

@@ -317,6 +317,7 @@ def test_an_open_pack_of_which_nothing_is_left_is_told(source: Source, pack: Sea
     statements.changed(
         "UPDATE segment SET state = 'open', owner = 'x', lease_until = now() WHERE id = %s", pack.id
     )
+    source.forget(*source.journal("snap"))  # it would contradict the changed extent
     take_snapshot()
 
     report = source.rebuild(without=tuple(pack.drives))
