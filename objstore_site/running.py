@@ -15,6 +15,7 @@ from pathlib import Path
 
 from objstore_core.base import config as configuration
 from objstore_core.base.errors import ConfigurationError
+from objstore_core.base.io import damaged_files
 from objstore_core.base.io.files import replace_durably
 from objstore_site.locks import has_runner_exited, runner_lock
 
@@ -67,6 +68,8 @@ def read_servers(home: Path) -> Servers | None:
     except (FileNotFoundError, ValueError):
         return None
     except OSError as why:
+        if why.errno in damaged_files.READ_ERRORS:
+            return None
         raise ConfigurationError(f"{home} cannot be read: {why.strerror}") from why
     # A copy that lacks the lock file has the addresses of the original.
     is_copy = not runner_lock(home).exists() and (home / "location.json").exists()

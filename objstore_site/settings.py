@@ -7,6 +7,7 @@ from datetime import timedelta
 from pathlib import Path
 
 from objstore_core.base.config import config
+from objstore_core.base.io import damaged_files
 from objstore_core.base.settings.redis_url import RedisAddress
 from objstore_site.addresses import django_database
 
@@ -15,7 +16,8 @@ _config = config()
 
 def _secret_key(file: Path) -> str:
     """The key the runner made, or one for this process alone (commands that sign nothing)."""
-    return file.read_text().strip() if file.is_file() else secrets.token_urlsafe(48)
+    text = damaged_files.read_text(file) if file.is_file() else None
+    return (text or "").strip() or secrets.token_urlsafe(48)
 
 
 BASE_DIR = Path(__file__).resolve().parent.parent

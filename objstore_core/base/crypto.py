@@ -47,6 +47,11 @@ def open_sealed(sealed: bytes, purpose: str) -> bytes:
     raise BadFormat("The value cannot be decrypted with this master key.")
 
 
+def open_with(keys: KeyFile, sealed: bytes, purpose: str) -> bytes | None:
+    """The secret, if it was sealed under one of these keys."""
+    return _decrypt(sealed, purpose, (one.secret for one in keys.generations))
+
+
 def is_current(sealed: bytes, purpose: str) -> bool:
     """Whether the value was sealed with the generation that `seal` uses."""
     return _decrypt(sealed, purpose, [_watched().reload().current]) is not None

@@ -21,7 +21,7 @@ _FILTERED = "STORE_ENVIRONMENT_IS_FILTERED"
 
 def should_filter(config: Config) -> bool:
     """True for a new store. One that `run` or an earlier release made may rely on the variables."""
-    if os.path.exists(config.home / record.FILE):
+    if record.is_marked(config.home):
         return True
     if not os.path.exists(Home(config.home).database / "PG_VERSION"):
         return not any(map(os.path.exists, (config.nodes.key_file, Home(config.home).credentials)))
@@ -55,6 +55,6 @@ def prepare_command(argv: list[str]) -> None:
     """Give any other command the environment that the store of its home has."""
     if any(map(is_for_application, environment())):
         with suppress(ConfigurationError):  # the command reports it
-            if os.path.exists(preview(read_flags(argv)[0]).home / record.FILE):
+            if record.is_marked(preview(read_flags(argv)[0]).home):
                 remove_foreign()
     pass_on_prefixed()

@@ -21,7 +21,7 @@ KEYS_FILE = "objstore.keys"
 _HOME_ENTRIES = (
     "run", "logs", "keys", "drives", "nodes", "tmp", "ha", "etcd", "etcd.*", "leases",
     "leases.*", "witness", "postgresql", "postgresql.*", "backup-scratch-*", "failpoints*",
-    "credentials.json", "drives.json", "backup-*destination.json", record.FILE, "location.json",
+    "credentials.json*", "drives.json", "backup-*destination.json", record.FILE, "location.json",
     "copy-of", one_drive.FILE, added_drives.NOT_COPIED,
 )  # fmt: skip
 _SIGNS_OF_A_HOME = (record.FILE, "run/runner.lock")

@@ -11,15 +11,18 @@ from collections.abc import Mapping
 from pathlib import Path
 
 from objstore_core.base.config import Config
+from objstore_core.base.io import damaged_files
 from objstore_core.base.io.files import create_durably, replace_durably
 from objstore_site.running import reachable
 
 
 def make_secret_key(config: Config) -> None:
-    """Django's own key, if there is none: sessions of the console survive a restart."""
+    """Django's own key, if no usable one exists: sessions of the console survive a restart."""
     file = config.console.secret_key_file
     if not file.exists():
         create_durably(file, secrets.token_urlsafe(48) + "\n")
+    elif not (damaged_files.read_text(file) or "").strip():
+        damaged_files.renew(file, secrets.token_urlsafe(48) + "\n")
 
 
 def endpoint(config: Config) -> str:
@@ -30,13 +33,11 @@ def endpoint(config: Config) -> str:
 
 def read(file: Path) -> dict[str, str]:
     """What was written last; empty when there is nothing to rely on."""
-    try:
-        found = json.loads(file.read_text())
-    except (FileNotFoundError, ValueError):
-        return {}
+    found = damaged_files.json_object(damaged_files.read_text(file))
     return {str(name): str(value) for name, value in found.items()}
 
 
 def write(file: Path, values: Mapping[str, str]) -> None:
     """Replace the file as a whole."""
-    replace_durably(file, json.dumps(values, indent=2) + "\n")
+    store = damaged_files.renew if damaged_files.is_damaged_json(file) else replace_durably
+    store(file, json.dumps(values, indent=2) + "\n")

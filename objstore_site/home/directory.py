@@ -109,7 +109,7 @@ class Home:
         try:
             wait_until(lambda: locks.try_lock(descriptor), what="", timeout_s=_LOCK_TIMEOUT_S)
         except NotInTime:
-            pid = os.pread(descriptor, 32, 0).decode().strip() or "unknown"
+            pid = os.pread(descriptor, 32, 0).decode(errors="ignore").strip() or "unknown"
             os.close(descriptor)
             raise Complaint(
                 f"A store is already running in {self.path} (process {pid}). Stop it first."

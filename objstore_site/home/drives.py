@@ -19,8 +19,18 @@ from storage_nodes.node import added_drives, named_drives, one_drive
 from storage_nodes.node.identity import IDENTITY
 from storage_nodes.volumes import probe, volume
 
-remembered_drives = named_drives.read
 remember_drives = named_drives.write
+
+
+def remembered_drives(home: Path) -> list[Path]:
+    """The paths of the last start that named any. `location.json` stands in for a damaged list."""
+    try:
+        return named_drives.read(home)
+    except ConfigurationError:
+        recorded = location.read(home)
+        if recorded and recorded.named_drives() and named_drives.is_damaged(home):
+            return list(recorded.named_drives())
+        raise
 
 
 def node_count(config: Config) -> int:

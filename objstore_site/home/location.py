@@ -14,7 +14,9 @@ from contextlib import suppress
 from dataclasses import asdict, dataclass, field, replace
 from pathlib import Path
 
+from objstore_core.base.io import damaged_files
 from objstore_core.base.io.files import replace_durably
+from storage_nodes.node import spare_identity
 from storage_nodes.node.identity import IDENTITY, LOCATION
 from storage_nodes.volumes.mounts import Position
 
@@ -41,6 +43,7 @@ class Location:
     certificates: str = ""
     ignores_variables: bool = False
     has_other_hosts: bool = False
+    keys_on_drives: bool | None = None
 
     def inner_drives(self) -> dict[Path, Path]:
         """The drives that the home had from its first start, each with its path within the home."""
@@ -66,7 +69,7 @@ def server_id(url: str) -> str:
 def read(directory: Path) -> Location | None:
     """The file of a home or a drive; None if it is missing, damaged or of a later version."""
     try:
-        stored = json.loads((directory / FILE).read_bytes())
+        stored = damaged_files.json_object(damaged_files.read_text(directory / FILE))
         stored |= {name: Position(**stored[name]) for name in ("home", "database")}
         stored["drives"] = {path: Position(**one) for path, one in stored["drives"].items()}
         return Location(**stored) if stored["version"] in (1, _VERSION) else None
@@ -101,8 +104,9 @@ def drive_of(path: Path) -> str | None:
 
 
 def _field(file: Path, name: str) -> str | None:
+    spare = spare_identity.replacement(file.parent) if file.name == IDENTITY else None
     try:
-        return str(json.loads(file.read_bytes())[name])
+        return str(json.loads(spare or file.read_bytes())[name])
     except (OSError, ValueError, KeyError, TypeError):
         return None
 
@@ -111,4 +115,4 @@ def formatted(paths: Iterable[Path], node_key_file: Path | None = None) -> list[
     """The responsive paths that hold a drive; only this store's, if it has a node key."""
     if own := node_key_file and cluster_of(node_key_file):
         return [path for path in paths if cluster_of(path / IDENTITY) == own]
-    return [path for path in paths if os.path.exists(path / IDENTITY)]
+    return [path for path in paths if os.path.exists(path / IDENTITY) or drive_of(path)]

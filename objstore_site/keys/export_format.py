@@ -63,6 +63,14 @@ def decrypt(content: bytes, passphrase: str) -> dict[str, str]:
     return DerivedKey.of(passphrase, _parse(content)[0]).decrypt(content)
 
 
+def salt_of(content: bytes) -> bytes | None:
+    """None unless the content is an intact export."""
+    try:
+        return _parse(content)[0]
+    except BadFormat:
+        return None
+
+
 def _parse(content: bytes) -> tuple[bytes, bytes, bytes]:
     """The salt, the nonce and the ciphertext."""
     header, _, encoded = content.decode("utf-8-sig", "replace").strip().partition("\n")

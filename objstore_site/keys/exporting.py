@@ -41,9 +41,16 @@ def export_keys(config: Config, target: Path, passphrase: str, *, overwrite: boo
     return list(files)
 
 
+def store_places(config: Config) -> dict[str, Path]:
+    """The files that all hosts share. The node key is last, because it marks a complete home."""
+    places = _places(config)
+    names = ("master.key", "django.key", "credentials.json", "node.key")
+    return {name: places[name] for name in names}
+
+
 def store_files(config: Config) -> dict[str, str]:
     """The contents of an export without this host's own files."""
-    places = {name: path for name, path in _places(config).items() if name not in _HOST_FILES}
+    places = store_places(config)
     return {name: text for name, path in places.items() if (text := _read(path)) is not None}
 
 

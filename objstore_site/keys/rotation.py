@@ -30,7 +30,7 @@ from objstore_core.django_helpers.commands import ACTOR
 from objstore_core.tenants import audit
 from objstore_core.tenants.keyring import keyring
 from objstore_site.home.drives import present_drives
-from objstore_site.keys import nodes, on_drives, resealing
+from objstore_site.keys import evidence, nodes, on_drives, resealing
 from objstore_site.keys.nodes import NodeState
 from storage_nodes.cluster.registration import cluster_key
 from storage_nodes.models import Node
@@ -245,5 +245,5 @@ def _copy_to_drives() -> list[str]:
     if not on_drives.is_enabled(config()):
         return []
     drives = present_drives(config())
-    is_safe = on_drives.update(config(), drives) >= (2 if drives[1:] else 1)
+    is_safe = on_drives.update(config(), drives, evidence.from_database) >= (2 if drives[1:] else 1)
     return [] if is_safe else ["Too few of this host's drives took a copy of the keys."]

@@ -9,6 +9,7 @@ from objstore_core.base import notices
 from objstore_core.base.config import Config
 from objstore_core.base.readiness_codes import ReadinessCode
 from objstore_site.home.drives import present_drives
+from objstore_site.home.run_files import RunRecords
 from objstore_site.local.plan import Plan
 from objstore_site.local.preparing import Preparation
 from objstore_site.processes.readiness import check_gateway
@@ -36,11 +37,14 @@ class DiskFollower:
         watcher.accept_current_state()
         self._refresh: Preparation | None = None
         self.started_outdated = False
+        self._records = RunRecords(config.home)
+        self._records.renew()
 
     def refresh(self) -> None:
         """Have a child carry out the plan again if disks or keys have changed. It never waits."""
         if self._refresh is None:
             if self._watcher.has_changed():
+                self._records.renew()
                 self._refresh = Preparation(self._plan, self._terminal)
                 self._refresh.send(Request(None, self._at_start))
         elif (answer := self._refresh.poll()) is not None:

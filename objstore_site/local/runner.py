@@ -20,7 +20,7 @@ from objstore_core.base.namespace import JOINED_FILE
 from objstore_core.base.readiness_codes import NotReady, ReadinessCode
 from objstore_core.base.tls import server_context
 from objstore_site.embedded.servers import LocalServers
-from objstore_site.home import credentials, last_run, membership, remembered
+from objstore_site.home import credentials, last_run, membership, remembered, run_files
 from objstore_site.home.directory import Home
 from objstore_site.home.drives import (
     all_drives,
@@ -112,6 +112,7 @@ class Runner:
         self.home.lock()
         if ended := marks.end_marked(self.home.path, grace_s=ORPHANS_GRACE_S):
             self.terminal.say(f"Stopped processes left over from an earlier run: {len(ended)}.")
+        run_files.discard_damaged(self.home.path)
         for topic in (notices.START, *(() if self.cluster else (notices.RECOVERY,))):
             notices.post(self.home.path, topic, None)
         refuse_taken_ports(self.config)

@@ -9,6 +9,7 @@ from typing import TYPE_CHECKING
 from objstore_core.base import notices
 from objstore_core.base.config import Config
 from objstore_core.base.db.damage import DatabaseDamaged
+from objstore_core.base.io import damaged_files
 from objstore_core.base.io.files import replace_durably
 from objstore_site.embedded.servers import LocalServers
 from objstore_site.home import credentials
@@ -17,7 +18,7 @@ from objstore_site.home.drives import present_drives
 from objstore_site.local.plan import Plan
 from objstore_site.local.preparing import Preparation
 from objstore_site.running import forget_servers, write_servers
-from objstore_site.startup import database_files, layouts, repairs
+from objstore_site.startup import database_files, layouts, repairs, small_files
 from objstore_site.startup.channel import Failure, Request
 from objstore_site.startup.execution import carry_out
 from objstore_site.startup.facts import Facts, LiveCopy
@@ -60,6 +61,8 @@ class Start:
 
     def run(self, facts: Facts) -> Facts:
         """Carry out the plan. In a cluster, begin again if a failover interrupts it."""
+        if not facts.keys.are_on_drives:
+            credentials.make_secret_key(self._config)
         try:
             for _ in range(PREPARATIONS_IN_A_CLUSTER - 1 if self._cluster else 0):
                 try:
@@ -77,6 +80,10 @@ class Start:
                 replace_durably(self._home.path / notices.COPY_FILE, str(facts.home.copy.original))
             case Step.RECORD_LAYOUT:
                 return layouts.record(facts)
+            case Step.RENEW_FILES:
+                return small_files.renew(facts, self._terminal.complain)
+            case Step.FETCH_KEYS:
+                return self._fetch_keys(facts)
             case Step.REPAIR_FILES:
                 repairs.repair(self._home, facts.present)
             case Step.MARK_LIVE_COPY:
@@ -92,6 +99,17 @@ class Start:
                 return self._recover(step, facts)
             case _:
                 return self._delegate(step, facts)
+        return facts
+
+    def _fetch_keys(self, facts: Facts) -> Facts:
+        file = self._config.console.secret_key_file
+        loaded = damaged_files.read_text(file)
+        facts = self._delegate(Step.FETCH_KEYS, facts)
+        credentials.make_secret_key(self._config)
+        if damaged_files.read_text(file) != loaded:  # the fork server has it in Django's settings
+            self._end_child()
+            self._process_plan().fork_server.end()
+            self.plan = None
         return facts
 
     def _start_servers(self) -> None:
@@ -192,7 +210,6 @@ class Start:
             self.servers = self._cluster or LocalServers.of(self._config, self._home)
             if self.servers.lack_programs():
                 self._terminal.step("servers", "fetching PostgreSQL and Redis from conda-forge")
-            credentials.make_secret_key(self._config)
         return self.servers
 
     def _process_plan(self) -> Plan:

@@ -20,7 +20,7 @@ from objstore_site.keys.export_format import DerivedKey
 from objstore_site.preparation import database_checks, drive_records, host
 from objstore_site.preparation.provisioning import Provisioning
 from objstore_site.schema import migrating
-from objstore_site.startup import channel, layouts
+from objstore_site.startup import channel, layouts, small_files
 from objstore_site.startup.channel import Failure, Request
 from objstore_site.startup.execution import carry_out
 from objstore_site.startup.facts import Facts, Server
@@ -75,6 +75,8 @@ class Actions:
         match step:
             case Step.RECORD_LAYOUT:
                 return layouts.record(facts)
+            case Step.RENEW_FILES:
+                return small_files.renew(facts, say)
             case Step.FETCH_KEYS:
                 host.fetch_keys(config, facts.present, say)
             case Step.MIGRATE:

@@ -2,6 +2,7 @@
 
 from __future__ import annotations
 
+import os
 from collections.abc import Callable, Sequence
 from dataclasses import replace
 from pathlib import Path
@@ -10,12 +11,14 @@ from django.db.models import QuerySet
 
 from objstore_core.base.config import Config
 from objstore_core.base.errors import InvalidRequest
+from objstore_site.home import location
 from objstore_site.preparation import host, nodes
 from objstore_site.preparation.first_credentials import ACTOR
-from objstore_site.startup import copies, drive_survey, report
-from objstore_site.startup.facts import DriveFacts, DriveState, Facts
+from objstore_site.startup import copies, drive_survey, layouts, report
+from objstore_site.startup.facts import DriveFacts, DriveState, Facts, Layout
 from storage_nodes.cluster import holds, redundancy, replacement
 from storage_nodes.models import Drive
+from storage_nodes.volumes import probe
 
 
 def follow_new_home(config: Config, facts: Facts) -> None:
@@ -50,10 +53,12 @@ def match(config: Config, facts: Facts) -> Facts:
             drive = replace(drive, was_replaced=replacement.was_replaced(row))
         drives.append(_with_row(drive, row or expected.get(drive.path)))
         expected.pop(drive.path, None)
+    if forgotten := _forgotten(config, list(expected.values())):
+        facts = replace(facts, corrected_layout=_layout_with(config, forgotten))
     drives += [
         _with_row(drive_survey.unlisted(config.home, path), row)
         for path, row in expected.items()
-        if row.state != Drive.State.REMOVED
+        if row.state != Drive.State.REMOVED and row not in forgotten
     ]
     others = Drive.objects.exclude(state=Drive.State.REMOVED).exclude(pk__in=_own_rows(config))
     return replace(facts, drives=tuple(drives)).with_database(
@@ -94,6 +99,31 @@ def take_back(drives: Sequence[DriveFacts], say: Callable[[str], None]) -> None:
                 f"Some objects cannot be read without drive {number}, which stood in for it. Keep"
                 " that drive, mount it at another path, and run `objstore drive add PATH`."
             )
+
+
+def _forgotten(config: Config, unlisted: Sequence[Drive]) -> list[Drive]:
+    """The drives that this very home last used, that are in place, and that an older list lacks."""
+    recorded = location.read(config.home) if unlisted else None
+    if recorded is None or recorded.home.path != os.path.realpath(config.home):
+        return []
+    paths = probe.responsive(recorded.outer_drives())
+    return [
+        row
+        for row in unlisted
+        if row.state not in (Drive.State.REMOVED, Drive.State.GONE)
+        and Path(row.path) in paths
+        and location.drive_of(Path(row.path)) == str(row.uuid)
+    ]
+
+
+def _layout_with(config: Config, rows: Sequence[Drive]) -> Layout:
+    layout, recorded = layouts.read(config.home), location.read(config.home)
+    for row in rows:
+        if recorded and Path(row.path) in recorded.named_drives():
+            layout = replace(layout, named=(*layout.named, Path(row.path)))
+        else:
+            layout = layouts.with_added(layout, [Path(row.path)], row.node.name)
+    return layout
 
 
 def _own_rows(config: Config) -> QuerySet[Drive]:

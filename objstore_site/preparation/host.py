@@ -11,17 +11,18 @@ from django.db.models.functions import Now
 
 from objstore_core.base import notices
 from objstore_core.base.config import Config
+from objstore_core.base.errors import ConfigurationError
 from objstore_core.jobs.models import Job
 from objstore_site.home import location, membership, record
 from objstore_site.home.directory import Home
 from objstore_site.home.drives import all_drives, present_drives
-from objstore_site.keys import on_drives, resealing
+from objstore_site.keys import evidence, on_drives, resealing
 from objstore_site.recovery import comparison
 from objstore_site.startup.facts import Comparison
 from storage_nodes.cluster import holds
 from storage_nodes.journal.rebuild.directories import open_all
 from storage_nodes.models import Drive
-from storage_nodes.node import added_drives
+from storage_nodes.node import added_drives, spare_identity
 from storage_nodes.ownership.drives import recognize
 from storage_nodes.volumes.mounts import Position
 
@@ -33,9 +34,16 @@ _NEWER_KEYS = notices.Notice(
 
 
 def fetch_keys(config: Config, drives: Sequence[Path], say: Callable[[str], None]) -> None:
-    """Take from the drives the keys that a lost or outdated home lacks."""
-    if on_drives.fetch(config, drives):
-        say("The home lacked keys, which were taken from the drives.")
+    """Take from the drives the keys that a lost, outdated or damaged home lacks."""
+    renewed = on_drives.fetch(config, drives, evidence.from_database)
+    if location.formatted(drives) and not location.formatted(drives, config.nodes.key_file):
+        raise ConfigurationError(
+            f"{config.nodes.key_file} and the drives belong to different stores. Mount this home's"
+            " drives, or restore the key with `objstore keys import`."
+        )
+    if renewed:
+        names = ", ".join(file.name for file in renewed)
+        say(f"The home lacked keys, which were taken from the drives. Renewed: {names}.")
     elif on_drives.is_enabled(config) and on_drives.has_unknown_copy(config, drives):
         say(
             "Some drives have the keys under another secret than this home last used. If the"
@@ -89,6 +97,7 @@ def save(config: Config, certificates: str) -> None:
         return
     home, drives = Home(config.home), present_drives(config)
     recognize_drives(drives)
+    _keep_spare_identities(drives)
     last = location.newest([home.path, *drives])
     named = set(map(str, all_drives(home.path)))
     positions = {path: one for path, one in (last.drives if last else {}).items() if path in named}
@@ -105,13 +114,24 @@ def save(config: Config, certificates: str) -> None:
         database_server=database,
         redis_server=redis,
         certificates=certificates,
-        ignores_variables=(home.path / record.FILE).exists(),
+        ignores_variables=record.is_marked(home.path),
+        keys_on_drives=on_drives.choice(config, drives),
         has_other_hosts=not is_alone(config),
     )
     are_newer = on_drives.has_unknown_copy(config, drives) and resealing.count()["unreadable"]
-    notice = _NEWER_KEYS if are_newer else on_drives.maintain(config, drives)
+    notice = (
+        _NEWER_KEYS if are_newer else on_drives.maintain(config, drives, evidence.from_database)
+    )
     notices.post(home.path, notices.KEYS, notice)
     location.write(home.path, drives, current)  # last, because `drive add` waits for it
+
+
+def _keep_spare_identities(drives: Sequence[Path]) -> None:
+    in_use = Drive.objects.exclude(state=Drive.State.REMOVED)
+    known = set(map(str, in_use.values_list("uuid", flat=True)))
+    for drive in drives:
+        if location.drive_of(drive) in known:
+            spare_identity.keep(drive)
 
 
 def node_names(config: Config) -> list[str]:

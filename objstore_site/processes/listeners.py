@@ -11,6 +11,7 @@ from pathlib import Path
 
 from objstore_core.base.config import Config, Sftp
 from objstore_core.base.errors import ConfigurationError
+from objstore_core.base.io import damaged_files
 from objstore_core.base.io.files import replace_durably
 from objstore_site.running import reachable
 
@@ -54,8 +55,8 @@ def record(config: Config, role: str) -> None:
 def read(config: Config, role: str) -> Listener | None:
     """What the role noted at its last start. Releases before 0.3.0 noted nothing."""
     try:
-        return Listener(**json.loads(_file(config, role).read_bytes()))
-    except (FileNotFoundError, ValueError):
+        return Listener(**json.loads(damaged_files.read_text(_file(config, role)) or ""))
+    except (TypeError, ValueError):
         return None
 
 

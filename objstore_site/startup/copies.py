@@ -147,7 +147,7 @@ def other_homes(home: Path, present: Sequence[Path], found: Relocation | None) -
         # A home whose disk has turned read-only cannot run, and may be replaced by a new one.
         if not _same(owner, home) and (found or os.access(owner, os.W_OK)):
             for other in probe.responsive(all_drives(owner)):
-                shared |= {one: owner for one in present if _same(one / IDENTITY, other / IDENTITY)}
+                shared |= {one: owner for one in present if _is_same_drive(one, other)}
     return shared
 
 
@@ -192,6 +192,10 @@ def _former_home(home: Path) -> Path | None:
 def _is_same_store(other: Path, home: Path) -> bool:
     ours, theirs = (location.cluster_of(one / "keys" / "node.key") for one in (home, other))
     return ours == theirs if ours and theirs else os.path.exists(other / location.FILE)
+
+
+def _is_same_drive(one: Path, other: Path) -> bool:
+    return _same(one, other) or _same(one / IDENTITY, other / IDENTITY)
 
 
 def _same(one: Path, other: Path) -> bool:

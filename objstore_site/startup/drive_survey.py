@@ -7,6 +7,7 @@ from collections import Counter
 from collections.abc import Sequence
 from contextlib import suppress
 from dataclasses import dataclass, replace
+from importlib import import_module
 from pathlib import Path
 
 from objstore_core.base.config import Config
@@ -37,7 +38,7 @@ def take(config: Config, given: Sequence[Path], relocation: copies.Relocation | 
     home, stored = config.home, layouts.read(config.home)
     layout = layouts.moved(stored, relocation.drives if relocation else {})
     responsive = probe.responsive(_paths(home, layout, given, None))
-    store = location.cluster_of(config.nodes.key_file) or _commonest_store(responsive)
+    store = _own_store(config, responsive)
     found = _drives_of(store, responsive)
     if recorded := location.newest([home, *found]):
         layout = _recall(home, layout, recorded, given, found)
@@ -49,7 +50,25 @@ def take(config: Config, given: Sequence[Path], relocation: copies.Relocation | 
     present = [one.path for one in drives if one.state is DriveState.PRESENT]
     owners = copies.other_homes(home, present, relocation)
     drives = [replace(one, other_home=owners.get(one.path)) for one in drives]
-    return Survey(tuple(given), tuple(drives), recorded, None if layout == stored else layout)
+    is_correct = layout == stored and not layouts.is_damaged(home)
+    return Survey(tuple(given), tuple(drives), recorded, None if is_correct else layout)
+
+
+def opens_keys(config: Config, drives: Sequence[Path]) -> bool:
+    """Whether the home can open the keys on these drives without the secret."""
+    if not any(os.path.exists(path / contents.KEYS_FILE) for path in drives):
+        return False
+    # By name: the runner of an undamaged store needs no cipher.
+    return bool(import_module("objstore_site.keys.on_drives").opens_a_copy(config, drives))
+
+
+def _own_store(config: Config, paths: Sequence[Path]) -> str | None:
+    """The node key's store, unless no drive has that and this home wrote the drives' keys."""
+    named = location.cluster_of(config.nodes.key_file)
+    if any(named and location.cluster_of(path / IDENTITY) == named for path in paths):
+        return named
+    commonest = _commonest_store(paths)
+    return commonest if not named or opens_keys(config, _drives_of(commonest, paths)) else named
 
 
 def _inspect(

@@ -93,7 +93,7 @@ class DriveFacts:
 
 @dataclass(frozen=True, kw_only=True)
 class KeyFacts:
-    """`has_secret` says that a root password or a passphrase was given."""
+    """`has_secret` says that a root password or a passphrase was given, or is not needed."""
 
     are_in_home: bool = True
     are_on_drives: bool = False
@@ -168,6 +168,8 @@ class Facts:
     recorded: Location | None = None
     # Set if the home's own record of its drives is lost or outdated.
     corrected_layout: Layout | None = None
+    # Identities and markers that can be renewed.
+    damaged_files: tuple[Path, ...] = ()
     volumes: dict[Path, Volume] = field(default_factory=dict)
     drives: tuple[DriveFacts, ...] = ()
     keys: KeyFacts = field(default_factory=KeyFacts)

@@ -13,7 +13,7 @@ from objstore_core.base.config import Config
 from objstore_site.home import contents, location, membership
 from objstore_site.home.directory import Home
 from objstore_site.home.location import Location
-from objstore_site.startup import copies, database_files, drive_survey
+from objstore_site.startup import copies, database_files, drive_survey, small_files
 from objstore_site.startup.facts import (
     ClockFacts,
     DatabaseFacts,
@@ -49,16 +49,23 @@ def gather(config: Config, invocation: Invocation) -> Facts:
         ),
         recorded=recorded,
         corrected_layout=survey.corrected_layout,
+        damaged_files=small_files.find_damaged(home.path, present),
         volumes={path: volume.describe(path) for path in (home.path, *responsive)},
         drives=survey.drives,
         keys=KeyFacts(
             are_in_home=os.path.exists(config.nodes.key_file),
             are_on_drives=any(os.path.exists(path / contents.KEYS_FILE) for path in present),
-            has_secret=bool(config.cluster.secret_key or config.crypto.keys_passphrase_file),
+            has_secret=_has_secret(config, present),
         ),
         database=_database(config, here),
         clock=ClockFacts(now=clock.timestamp(), last_write=_last_write(home, present)),
     )
+
+
+def _has_secret(config: Config, present: Sequence[Path]) -> bool:
+    if config.cluster.secret_key or config.crypto.keys_passphrase_file:
+        return True
+    return not os.path.exists(config.nodes.key_file) and drive_survey.opens_keys(config, present)
 
 
 def _missing_mount(home: Path, recorded: Location | None) -> str:

@@ -9,7 +9,7 @@ from pathlib import Path
 from objstore_site.home.drives import remember_drives, remembered_drives
 from objstore_site.home.location import Location
 from objstore_site.startup.facts import Facts, Layout
-from storage_nodes.node import added_drives, one_drive
+from storage_nodes.node import added_drives, named_drives, one_drive
 
 
 def read(home: Path) -> Layout:
@@ -20,6 +20,12 @@ def read(home: Path) -> Layout:
         added={node: tuple(paths) for node, paths in added.items()},
         is_one_drive=one_drive.is_marked(home),
     )
+
+
+def is_damaged(home: Path) -> bool:
+    """Whether one of the home's lists of drives must be written again."""
+    states = added_drives.states(home)
+    return named_drives.is_damaged(home) or any(map(added_drives.is_damaged, states))
 
 
 def record(facts: Facts) -> Facts:

@@ -18,6 +18,7 @@ class Step(Enum):
 
     MARK_COPY = "Mark this store as a copy, which leaves the original's tiers and backups alone."
     RECORD_LAYOUT = "Correct the home's list of drives."
+    RENEW_FILES = "Renew the damaged identities of drives, and the home's damaged markers."
     REPAIR_FILES = "Restore the modes and empty directories that a file copy may have lost."
     MARK_LIVE_COPY = "Record that the database was copied while it ran."
     JOIN_CLUSTER = "Start this host's share of the cluster's servers, and wait for the primary."
@@ -69,6 +70,8 @@ def decide(facts: Facts) -> StartPlan:
         steps |= {*_home_steps(facts), *_database_steps(facts)}
     if facts.corrected_layout is not None:
         steps.add(Step.RECORD_LAYOUT)
+    if facts.damaged_files:
+        steps.add(Step.RENEW_FILES)
     if facts.keys.are_on_drives:
         steps.add(Step.FETCH_KEYS)
     if taken_back:

@@ -25,6 +25,8 @@ def describe_facts(facts: Facts) -> Iterator[tuple[str, str]]:
         yield "volume", f"{volume.text}; identity {volume.identity or 'unknown'}."
     for drive in facts.drives:
         yield "drive", f"{drive.path}: {describe_drive(drive)}"
+    for file in facts.damaged_files:
+        yield "file", f"{file}: It is damaged or missing."
     places = {"in the home": facts.keys.are_in_home, "on the drives": facts.keys.are_on_drives}
     where = " and ".join(place for place, has_keys in places.items() if has_keys)
     yield "keys", f"They are {where}." if where else "None were found."

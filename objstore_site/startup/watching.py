@@ -15,6 +15,8 @@ from storage_nodes.node.disk import OwnedFd
 from storage_nodes.volumes import mounts
 
 _FIRST_RETRY_S, _LAST_RETRY_S = 5.0, 300.0
+# A bad sector changes no timestamp, and the files on the drives are not watched.
+REREAD_EVERY_S = 3600.0
 
 
 class Watcher:
@@ -24,6 +26,9 @@ class Watcher:
         self.unfinished = StartPlan()
         self._home = config.home
         self._files = [config.crypto.master_key_file, config.nodes.key_file]
+        self._files += [config.console.secret_key_file, config.home / "credentials.json"]
+        self._files += [config.home / "drives.json", config.home / "run" / "servers.json"]
+        self._reread_at = monotonic() + REREAD_EVERY_S
         self._table = OwnedFd(os.open(mounts.TABLE, os.O_RDONLY))
         self._poller = select.poll()
         self._poller.register(self._table.fd, select.POLLPRI)
@@ -35,7 +40,10 @@ class Watcher:
         self._mounts, self._times = self._drive_mounts(), self._modified()
 
     def has_changed(self) -> bool:
-        """Whether, since the last call, a drive was mounted or added or a key was rotated."""
+        """Whether, since the last call, a drive or a key has changed, or may have unnoticed."""
+        if monotonic() >= self._reread_at:
+            self._reread_at = monotonic() + REREAD_EVERY_S
+            return True
         before = self._mounts, self._times
         if has_mounted := bool(self._poller.poll(0)):
             self._mounts, self._retry_s = self._drive_mounts(), _FIRST_RETRY_S

@@ -5,7 +5,9 @@ import os
 from pathlib import Path
 
 from objstore_core.base.errors import ConfigurationError
+from objstore_core.base.io import damaged_files
 from objstore_core.base.io.files import replace_durably
+from storage_nodes.node.identity import LOCATION
 
 # In a copied home, it has the paths of the drives that were not copied along.
 NOT_COPIED = "not-copied"
@@ -23,9 +25,18 @@ def read(state: Path) -> list[Path]:
     except FileNotFoundError:
         return []
     except (OSError, ValueError, KeyError, TypeError) as error:
+        if is_damaged(state):
+            text = damaged_files.read_text(state.parent.parent / LOCATION)
+            if (by_node := damaged_files.json_object(text).get("added_drives")) is not None:
+                return [Path(path) for path in by_node.get(state.name, ())]
         raise ConfigurationError(
             f"{state / _FILE} cannot be read ({error}). Delete it and add its drives again."
         ) from None
+
+
+def is_damaged(state: Path) -> bool:
+    """If so, `read` answers from the home's `location.json`."""
+    return damaged_files.is_damaged_json(state / _FILE)
 
 
 def of_home(home: Path) -> list[Path]:

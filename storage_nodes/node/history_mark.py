@@ -8,6 +8,7 @@ from __future__ import annotations
 
 import os
 import threading
+from contextlib import suppress
 from uuid import NAMESPACE_OID, UUID, uuid5
 
 import msgspec
@@ -18,6 +19,7 @@ from storage_nodes.node.disk import Disk, OwnedFd
 FILE = "history.json"
 VERSION = 1
 PERMISSION_S = 60.0
+_REREAD_EVERY_S = 3600.0
 _DRAFT = f"{FILE}.new"
 _MAX_BYTES = 4096
 
@@ -49,6 +51,8 @@ def read(root: int) -> Mark | None:
     content = b""
     try:
         file = OwnedFd(os.open(FILE, os.O_RDONLY | os.O_CLOEXEC, dir_fd=root))
+        with suppress(OSError):
+            os.posix_fadvise(file.fd, 0, 0, os.POSIX_FADV_DONTNEED)  # reach the disk
         content = os.read(file.fd, _MAX_BYTES)
         if (mark := msgspec.json.decode(content, type=Mark)).version <= VERSION:
             return mark
@@ -67,6 +71,7 @@ class HistoryMark:
         self._root = root
         self._lock = threading.Lock()
         self.mark = read(root.fd)
+        self._reread_at = monotonic() + _REREAD_EVERY_S
         # None until a database has spoken. Those of earlier releases never do.
         self._permitted_until: float | None = None if self.mark is None else 0.0
 
@@ -89,11 +94,17 @@ class HistoryMark:
         with self._lock:
             if self.mark != seen:
                 return False
-            if new != self.mark:
+            if new != self.mark or self._is_file_damaged():
                 self._write(new)
                 self.mark = new
             self._permitted_until = monotonic() + PERMISSION_S if may_remove else 0.0
             return True
+
+    def _is_file_damaged(self) -> bool:
+        if monotonic() < self._reread_at:
+            return False
+        self._reread_at = monotonic() + _REREAD_EVERY_S
+        return read(self._root.fd) != self.mark
 
     def _write(self, mark: Mark) -> None:
         disk, root = self._disk, self._root.fd

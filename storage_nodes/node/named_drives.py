@@ -5,6 +5,7 @@ from collections.abc import Sequence
 from pathlib import Path
 
 from objstore_core.base.errors import ConfigurationError
+from objstore_core.base.io import damaged_files
 from objstore_core.base.io.files import replace_durably
 
 _FILE = "drives.json"
@@ -25,6 +26,11 @@ def read(home: Path) -> list[Path]:
         raise ConfigurationError(
             f"{file} cannot be read ({error}). Delete it and name all drive paths again."
         ) from None
+
+
+def is_damaged(home: Path) -> bool:
+    """A file that is missing, or of a later version, is not damaged."""
+    return damaged_files.is_damaged_json(home / _FILE)
 
 
 def write(home: Path, paths: Sequence[Path]) -> None:

@@ -9,6 +9,7 @@ import logging
 import os
 import threading
 from concurrent.futures import ThreadPoolExecutor
+from contextlib import suppress
 from pathlib import Path
 from uuid import UUID
 
@@ -18,7 +19,7 @@ from objstore_core.base.clock import monotonic
 from objstore_core.base.config import config
 from objstore_core.base.errors import DriveGone, InvalidArgument, StoreError
 from objstore_core.base.memory_plan import transfer_bytes
-from storage_nodes.node import added_drives
+from storage_nodes.node import added_drives, spare_identity
 from storage_nodes.node.buffers import BodyBuffers
 from storage_nodes.node.disk import CWD, Disk, OwnedFd
 from storage_nodes.node.drive import Drive, DriveLimits
@@ -244,11 +245,18 @@ class Slot:
         try:
             self._serve()
         except DriveRefused as refusal:
+            if str(refusal) == self.reason:  # not at once, because the drive may be being erased
+                self._restore_identity()
             self._refuse(str(refusal))
         except FileNotFoundError:
             self._refuse("The directory does not exist; its disk may not be mounted.")
         except OSError as error:
             self._refuse(f"{error.strerror}: {error.filename or self.path}")
+
+    def _restore_identity(self) -> None:
+        with suppress(OSError):  # the drive stays refused
+            if spare_identity.restore(self.path, str(self._house.cluster)):
+                log.warning("Drive identity restored", extra={"path": str(self.path)})
 
     def _serve(self) -> None:
         house = self._house

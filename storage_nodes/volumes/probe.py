@@ -17,7 +17,9 @@ from pathlib import Path
 from time import monotonic
 
 from objstore_core.base.config import change_environment, environment
-from storage_nodes.node.identity import IDENTITY
+from objstore_core.base.io import damaged_files
+from storage_nodes.node import spare_identity
+from storage_nodes.node.identity import IDENTITY, LOCATION
 
 HANGS = errno.ETIMEDOUT
 # Long enough for a hard disk to spin up.
@@ -25,7 +27,8 @@ TIMEOUT_S = 15.0
 _TOGETHER_S = 1.0
 _REMEMBER_S = 120.0
 # A failed disk may still list its cached directories, so a drive's or a home's file is read.
-_READ = {IDENTITY, "drives.json"}
+# If the file from which it can be renewed is readable, only a sector has failed.
+_READ = {IDENTITY: spare_identity.FILE, "drives.json": LOCATION}
 _VARIABLE = "STORE_HANGING_PATHS"
 
 
@@ -101,15 +104,23 @@ def _error_number(path: Path) -> int:
     try:
         os.statvfs(path)
         names = os.listdir(path)
-        for name in set(names) & _READ:
-            with (path / name).open("rb") as file:
-                os.posix_fadvise(file.fileno(), 0, 0, os.POSIX_FADV_DONTNEED)  # reach the disk
-                file.read()
+        for name in _READ.keys() & names:
+            _read_either(path / name, path / _READ[name])
         if IDENTITY in names:
             wait_while_frozen(os.open(path, os.O_RDONLY))
     except OSError as error:
         return error.errno or errno.EIO
     return 0
+
+
+def _read_either(path: Path, spare: Path) -> None:
+    try:
+        with path.open("rb") as file:
+            os.posix_fadvise(file.fileno(), 0, 0, os.POSIX_FADV_DONTNEED)  # reach the disk
+            file.read()
+    except OSError as error:
+        if error.errno not in damaged_files.READ_ERRORS or not damaged_files.read_text(spare):
+            raise
 
 
 def _result(pid: int, pipe: int, deadline: float) -> bytes | None:

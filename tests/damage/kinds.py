@@ -10,6 +10,7 @@ PATTERNS = {
     "journal:snapshot": rf"{DRIVE}/journal/.*\.snap",
     "backup:{}": rf"{DRIVE}/backups/(base|wal|info|pass|history)-.*",
     "drive:{}": rf"{DRIVE}/(objstore\.json|objstore\.keys|history\.json|location\.json|lock)",
+    "drive:spare-identity": rf"{DRIVE}/objstore\.json\.spare",
     "drive:trash": rf"{DRIVE}/trash(?:/.*|\.purged)",
     "keys:{}": r"keys/(master\.key|node\.key|django\.key|on-drives\.json)",
     "home:{}": r"(drives/one-drive|one-drive|drives|location|credentials|objstore-server"

@@ -1,6 +1,8 @@
 """The drives and one secret give the keys back."""
 
+import json
 import shutil
+from uuid import uuid4
 
 import pytest
 
@@ -8,8 +10,9 @@ from objstore_core.base import key_files
 from objstore_core.base.errors import ConfigurationError
 from objstore_core.base.key_files import Kind
 from objstore_site.home.contents import KEYS_FILE
-from objstore_site.keys import export_format, exporting, on_drives
-from tests.support.stopped_store import PASSWORD, config_of, stopped_store
+from objstore_site.keys import export_format, exporting, on_drives, wrapping_key
+from tests.support.small_faults import FAULTS, GOLDEN, damage
+from tests.support.stopped_store import PASSWORD, config_of, facts_of, stopped_store
 
 
 @pytest.fixture(autouse=True)
@@ -27,10 +30,12 @@ def derivations(monkeypatch):
 def test_a_lost_home_gets_its_keys_back_with_the_last_password_only(tmp_path, derivations):
     home, drives = stopped_store(tmp_path)
     first, second = config_of(home), config_of(home, OBJSTORE_ROOT_SECRET_KEY="another-password")
+    (home / "credentials.json").write_text(f'{{"secret_key": "{PASSWORD}"}}')
     files = exporting.store_files(first)
-    for config in (first, first, second):
+    for config in (first, first):
         assert on_drives.maintain(config, drives) is None
-    assert len(derivations) == 2
+    assert len(derivations) == 1
+    assert on_drives.maintain(second, drives) is None
     shutil.rmtree(home)
     (drives[0] / KEYS_FILE).write_text("damaged")
 
@@ -89,6 +94,116 @@ def test_a_passphrase_takes_the_place_of_the_root_password(tmp_path):
     assert "master.key" in export_format.decrypt(
         (drives[2] / KEYS_FILE).read_bytes(), "correct horse battery"
     )
+
+
+def store_with_copies(root):
+    home, drives = stopped_store(root)
+    (home / "keys" / "django.key").write_text("a-key-for-sessions\n")
+    (home / "credentials.json").write_text(json.dumps({"secret_key": PASSWORD}))
+    assert on_drives.maintain(config_of(home), drives) is None
+    return config_of(home), drives
+
+
+def copies_on(drives, secret=PASSWORD):
+    return [export_format.decrypt((one / KEYS_FILE).read_bytes(), secret) for one in drives]
+
+
+def confirming(files):
+    return lambda name, text: {} if name == "django.key" else {"all": text == files[name]}
+
+
+WRONG = {
+    "master.key": "ab" * 32,
+    "node.key": json.dumps({"cluster": str(uuid4()), "key": "ab" * 32}),
+    "django.key": "another",
+    "credentials.json": '{"secret_key": "former"}',
+}
+
+
+@pytest.mark.parametrize("name", WRONG)
+def test_a_bad_file_never_reaches_the_copies_and_is_renewed(tmp_path, monkeypatch, name):
+    config, drives = store_with_copies(tmp_path)
+    files, file = exporting.store_files(config), exporting.store_places(config)[name]
+    for fault in (*FAULTS, "wrong"):
+        file.write_text(WRONG[name]) if fault == "wrong" else damage(file, fault, monkeypatch)
+
+        on_drives.maintain(config, drives, confirming(files))
+        on_drives.update(config, drives, confirming(files))
+
+        assert copies_on(drives) == [files] * 3, fault
+        assert facts_of(config.home).present == drives
+        assert on_drives.fetch(config, drives, confirming(files)) == [file]
+        assert exporting.store_files(config) == files
+    assert len(list(file.parent.glob(f"{name}.damaged-*"))) == len(FAULTS)
+
+
+def test_only_the_database_lets_an_unrelated_key_replace_the_copies(tmp_path):
+    config, drives = store_with_copies(tmp_path)
+    config.crypto.master_key_file.write_text(WRONG["master.key"])
+    files = exporting.store_files(config)
+
+    assert on_drives.maintain(config, drives).is_critical
+    assert on_drives.update(config, drives) == 0
+    assert not on_drives.fetch(config, drives, confirming(files))
+    assert on_drives.update(config, drives, confirming(files)) == 3
+
+
+@pytest.mark.parametrize("fault", FAULTS)
+def test_a_bad_copy_and_a_bad_wrapping_key_are_renewed(tmp_path, monkeypatch, fault):
+    config, drives = store_with_copies(tmp_path)
+    for file in (drives[0] / KEYS_FILE, wrapping_key.path(config)):
+        damage(file, fault, monkeypatch)
+
+        assert on_drives.maintain(config, drives) is None
+        assert copies_on(drives) == [exporting.store_files(config)] * 3
+        assert not on_drives.has_unknown_copy(config, drives)
+
+
+def test_a_wrong_wrapping_key_encrypts_nothing_and_loses_its_fast_hash(tmp_path):
+    config, drives = store_with_copies(tmp_path)
+    file, golden = wrapping_key.path(config), (GOLDEN / "on-drives-2.json").read_text()
+    file.write_text(json.dumps({"version": 1, "salt": "01" * 16, "key": "02" * 32, "check": "03"}))
+
+    assert on_drives.maintain(config_of(config.home, OBJSTORE_ROOT_SECRET_KEY=""), drives)
+
+    assert file.read_text() == golden
+    assert copies_on(drives) == [exporting.store_files(config)] * 3
+
+
+def test_off_is_remembered(tmp_path):
+    config, drives = store_with_copies(tmp_path)
+
+    on_drives.maintain(config_of(config.home, OBJSTORE_KEYS_ON_DRIVES="off"), drives)
+    (config.home / "location.json").unlink()
+    on_drives.maintain(config, drives)
+
+    assert not any(tmp_path.rglob(KEYS_FILE))
+
+
+@pytest.mark.parametrize("is_writable", [True, False])
+@pytest.mark.parametrize(
+    ("flag", "phrase"), [("auto", ""), ("on", ""), ("on", "disk1/phrase"), ("on", "phrase")]
+)
+def test_nothing_on_the_data_disks_opens_a_moved_master_key(
+    tmp_path, monkeypatch, flag, phrase, is_writable
+):
+    config, drives = store_with_copies(tmp_path)
+    moved = shutil.move(config.crypto.master_key_file, tmp_path)
+    given = {"OBJSTORE_CRYPTO_MASTER_KEY_FILE": str(moved), "OBJSTORE_KEYS_ON_DRIVES": flag}
+    if phrase:
+        (tmp_path / phrase).write_text("correct horse battery")
+        given["OBJSTORE_KEYS_PASSPHRASE_FILE"] = str(tmp_path / phrase)
+    config = config_of(config.home, **given)
+    files = exporting.store_files(config)
+    monkeypatch.setattr("os.access", lambda path, _: is_writable or path != tmp_path)
+
+    on_drives.maintain(config, drives, confirming(files))
+
+    assert not any(config.home.rglob("on-drives.json"))
+    if phrase == "phrase":
+        assert copies_on(drives, "correct horse battery") == [files] * 3
+    else:
+        assert not any(tmp_path.rglob(KEYS_FILE))
 
 
 def test_the_flag_without_a_secret_is_refused(tmp_path):

@@ -2,6 +2,7 @@
 
 from __future__ import annotations
 
+import json
 from collections.abc import Iterator
 from dataclasses import replace
 from pathlib import Path
@@ -19,6 +20,10 @@ from objstore_core.tenants.models import AccessKey
 from objstore_site.home import credentials as told
 from objstore_site.home import membership
 from objstore_site.home.directory import Home
+from objstore_site.home.drives import remember_drives
+from objstore_site.keys import evidence, exporting
+from objstore_site.preparation import drive_records, host
+from objstore_site.startup.facts import Facts, HomeFacts
 from storage_nodes.models import Drive, Node, Zone
 from tests.support.commands import run
 
@@ -210,6 +215,32 @@ def test_the_remains_of_a_removed_drive_do_not_stop_a_start(home: Path) -> None:
 
     assert Drive.objects.count() == 2
     assert (path / "remains").exists()
+
+
+def test_the_database_confirms_only_the_right_keys_and_credentials(home: Path) -> None:
+    run("prepare_store", "--nodes")
+    files = exporting.store_files(configuration.config())
+    wrong = {
+        "master.key": "ab" * 32,
+        "node.key": json.dumps(json.loads(files["node.key"]) | {"key": "ab" * 32}),
+        "credentials.json": json.dumps(dict.fromkeys(json.loads(files["credentials.json"]), "x")),
+    }
+
+    for name, text in wrong.items():
+        assert set(evidence.from_database(name, files[name]).values()) == {True}
+        assert set(evidence.from_database(name, text).values()) == {False}
+
+
+def test_an_older_list_of_drives_is_completed(home: Path) -> None:
+    current, drives = configuration.config(), (home / "one", home / "two")
+    run("prepare_store", "--nodes", "--drives", *map(str, drives))
+    host.save(current, "")
+    remember_drives(home, drives[:1])
+
+    layout = drive_records.match(current, Facts(home=HomeFacts(path=home))).corrected_layout
+
+    assert layout is not None
+    assert layout.named == drives
 
 
 def test_another_homes_nodes_are_not_taken_over(home: Path, tmp_path: Path) -> None:

@@ -88,6 +88,8 @@ STARTS = {
     "an interrupted first start": (store("blank", comparison=EMPTY, recorded=None), ""),
     "a copy": (copy(), "MARK_COPY"),
     "a move": (replace(store(), corrected_layout=Layout()), "RECORD_LAYOUT"),
+    "a damaged identity": (
+        replace(store(), damaged_files=(Path("/disk0/objstore.json"),)), "RENEW_FILES"),
     "a lost database": (store(exists=False), "REBUILD"),
     "an emptied database": (store(comparison=EMPTY), "REBUILD"),
     "a database moved away before any record": (
