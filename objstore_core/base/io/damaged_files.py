@@ -13,7 +13,8 @@ from objstore_core.base import clock
 from objstore_core.base.io.files import replace_durably
 
 # A bad sector or a failed checksum, as opposed to a wrong permission.
-READ_ERRORS = frozenset({errno.EIO, errno.EBADMSG, errno.EUCLEAN, errno.ENODATA})
+_NAMES = ("EIO", "EBADMSG", "EUCLEAN", "ENODATA")
+READ_ERRORS = frozenset(getattr(errno, name, errno.EIO) for name in _NAMES)
 
 
 def read_text(path: Path) -> str | None:
