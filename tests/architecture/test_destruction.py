@@ -16,6 +16,7 @@ PATTERNS = {
     "replace": r"\b(os\.replace|replace_durably|replace_quickly|layout_replace)[(,]"
     r"|publish\(replace=|\bdraft\.replace\(",
     ".write_": r"\.write_(text|bytes)\(",
+    "damaged_files.renew": r"damaged_files\.renew\b",
     "set_aside(": r"\bset_aside\(",
     "trash": r"\.(empty_)?trash\(|trash_bin\.(put|shrink|supplant)\(",
     "move": r"\b(os\.remove|shutil\.move|drives\.remove|move_named|remove_version)\("
