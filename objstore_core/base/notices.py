@@ -12,6 +12,8 @@ from objstore_core.base.io.files import replace_durably
 # Why the last start failed, why a recovery was refused, whether the keys are safe, and whether
 # this is a copy.
 START, RECOVERY, KEYS, COPY = "start", "recovery", "keys", "copy"
+# What a cluster does about its damaged primary.
+DAMAGE = "damage"
 # In `run`. It tells the runner that this host refuses requests because its database is outdated.
 OUTDATED_FILE = "outdated"
 # In `run`. It tells the runner that a check has found damage in the database.
@@ -57,7 +59,7 @@ def signal_damage(home: Path) -> None:
 def read(home: Path) -> dict[str, Notice]:
     """The current notices by topic."""
     found = {}
-    for topic in (START, RECOVERY, KEYS, COPY):
+    for topic in (START, RECOVERY, DAMAGE, KEYS, COPY):
         with suppress(OSError, ValueError, TypeError):
             found[topic] = Notice(**json.loads((home / "run" / f"{topic}.notice").read_bytes()))
     return found

@@ -110,6 +110,7 @@ async def _serve(site: Site) -> None:
         await web.SockSite(runner, listener, ssl_context=context).start()
         async with asyncio.TaskGroup() as tasks:
             tasks.create_task(agent.watch())
+            tasks.create_task(agent.watch_for_damage())
             tasks.create_task(agent.keep_members_safe())
             if not site.has_own_redis:
                 await agent.relay.listen(site.relay_socket)

@@ -24,6 +24,7 @@ from objstore_site.embedded import startup_progress
 from objstore_site.embedded.servers import max_connections
 from objstore_site.failover import (
     certificates,
+    damage_mark,
     etcd,
     guards,
     members,
@@ -33,6 +34,8 @@ from objstore_site.failover import (
     succession,
 )
 from objstore_site.failover.coordinator import Coordinator, Situation
+from objstore_site.failover.damage_monitor import DamageMonitor
+from objstore_site.failover.damage_plan import Action
 from objstore_site.failover.database import (
     DatabaseState,
     LocalDatabase,
@@ -73,6 +76,7 @@ class Agent:
         self._coordinator = Coordinator(self._etcd, patroni.configure)
         self._fence = Fence(site, Etcd(session), patroni)
         self._recloner = Recloner(site, self._etcd)
+        self._damage = DamageMonitor(site)
         self._prober, self._witness = Prober(profile.name, session), Witness(site)
         self._recovery: startup_progress.Progress | None = None
         self._state = DatabaseState()
@@ -101,6 +105,10 @@ class Agent:
     def report(self) -> Report:
         state = self._state
         activity = f"{self._recovery.text}." if self._recovery else self._recloner.activity
+        health = self._prober.health(self.roster, self.peers.fresh(), activity)
+        mark, name = damage_mark.read(self.site, self.roster.epoch), self.profile.name
+        if mark and mark.is_deposed and self.host.is_member:
+            health.faults[name] = f"The standby on {name} is damaged, and will be cloned again."
         return Report(
             profile=self.profile,
             roster=self.roster,
@@ -121,7 +129,10 @@ class Agent:
             has_replayed_its_wal=(
                 not state.is_primary and state.received_lsn >= self.positions.position[1] > 0
             ),
-            health=self._prober.health(self.roster, self.peers.fresh(), activity),
+            health=health,
+            damage=mark.damage if mark else "",
+            repair_advice=self._damage.repair.advice if self._damage.repair else "",
+            is_verified=not mark and self._damage.verified_timeline == state.timeline > 0,
             is_cloning=self._recloner.is_cloning,
             password=rotation.progress(self.site.membership.cluster_password, self.site.rotation),
         )
@@ -145,6 +156,15 @@ class Agent:
             except _FAILURES as error:
                 self._log_failure(error)
             await asyncio.sleep(_EVERY_S if primary else _WITHOUT_PRIMARY_EVERY_S)
+
+    async def watch_for_damage(self) -> None:
+        """Run until cancelled, apart from `watch`, which must go on during a switch."""
+        while True:
+            try:
+                await self._damage.check(self.report(), self._primary(), self._reports())
+            except _FAILURES as error:
+                self._log_failure(error)
+            await asyncio.sleep(_EVERY_S)
 
     async def keep_members_safe(self) -> None:
         """Fence and probe until cancelled, from the time that this host is a member."""
@@ -372,6 +392,7 @@ class Agent:
         standbys = primary.standbys if primary else ()
         # A client hears of other clients through the members.
         heard = {other for report in reports.values() for other in report.hears}
+        repair = self._damage.repair
         view = View(
             written_at=clock.timestamp(),
             roster=self.roster,
@@ -383,6 +404,9 @@ class Agent:
             is_failover_paused=any(report.is_failover_paused for report in reports.values()),
             health=health_of(reports),
             wants_stop_for_clone=self._recloner.wants_stop,
+            is_cloning=self._recloner.is_cloning,
+            is_primary_damaged=bool(primary and primary.damage),
+            wants_rebuild=repair is not None and repair.action is Action.REBUILD,
         )
         replace_quickly(view_file(site.config.home), msgspec.json.encode(view))
         if primary is not None:

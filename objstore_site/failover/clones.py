@@ -13,6 +13,7 @@ from contextlib import contextmanager
 from pathlib import Path
 
 from objstore_site.embedded import wal
+from objstore_site.failover import damage_mark
 from objstore_site.failover.site import Site
 from objstore_site.home import database_path
 
@@ -66,6 +67,7 @@ def finish_swap(site: Site) -> None:
     if verified(site).exists() and replaced(site).exists() and not database_path.has_files(data):
         verified(site).rename(data)
         database_path.sync_directory(data.parent)
+        damage_mark.clear(site)
     shutil.rmtree(_beside(site, _DISCARDED), ignore_errors=True)
 
 

@@ -7,7 +7,7 @@ from collections.abc import AsyncIterator
 from contextlib import asynccontextmanager
 from dataclasses import dataclass
 from pathlib import Path
-from typing import Any
+from typing import Any, NamedTuple
 
 import psycopg
 from psycopg import sql
@@ -31,6 +31,10 @@ _STANDBYS = """
            coalesce(extract(epoch FROM replay_lag), 0)
       FROM pg_stat_replication WHERE state <> 'backup' ORDER BY 1
 """
+_LAST_CHECK = """
+    SELECT damage, extract(epoch FROM checked)::float FROM metadata_check
+     WHERE origin = journal_origin() AND checked IS NOT NULL
+"""
 _OLDEST_WAL = "SELECT min(substr(name, 9)) FROM pg_ls_waldir() WHERE name ~ '^[0-9A-F]{24}$'"
 
 
@@ -45,6 +49,29 @@ class DatabaseState:
     timeline: int = 0
     oldest_wal_lsn: int = 0
     standbys: tuple[Standby, ...] = ()
+
+
+class Check(NamedTuple):
+    """The result of a metadata check. `damage` is empty if it passed."""
+
+    damage: str
+    began_at: float
+
+
+async def last_check(sockets: Path) -> Check | None:
+    """None if this primary has had none since its promotion. Raises `InvalidRequest`."""
+    async with _session(sockets, "objstore") as connection:
+        table = await connection.execute("SELECT to_regclass('metadata_check')")
+        if await table.fetchone() == (None,):
+            raise InvalidRequest("The database is not migrated yet.")
+        row = await (await connection.execute(_LAST_CHECK)).fetchone()
+    return Check(*row) if row else None
+
+
+async def queue_check(sockets: Path) -> None:
+    """On a new primary, which may have no standby yet. Raises `InvalidRequest`."""
+    async with _session(sockets, "objstore") as connection:
+        await connection.execute("SET synchronous_commit = local; SELECT owe('scrub_metadata', '')")
 
 
 async def set_password(sockets: Path, password: str) -> None:
@@ -66,12 +93,12 @@ async def end_remote_sessions(sockets: Path) -> None:
 
 
 @asynccontextmanager
-async def _session(sockets: Path) -> AsyncIterator[psycopg.AsyncConnection]:
+async def _session(sockets: Path, name: str = "postgres") -> AsyncIterator[psycopg.AsyncConnection]:
     try:
         async with (
             asyncio.timeout(_TIMEOUT_S),
             await psycopg.AsyncConnection.connect(
-                host=str(sockets), port=5432, user=USER, dbname="postgres", autocommit=True
+                host=str(sockets), port=5432, user=USER, dbname=name, autocommit=True
             ) as connection,
         ):
             yield connection

@@ -9,6 +9,7 @@ from typing import Any
 from objstore_core.base.config import Config
 from objstore_site.embedded import programs
 from objstore_site.embedded.postgres import TUNING, USER, memory_settings
+from objstore_site.failover import damage_mark
 from objstore_site.failover.roster import Roster
 from objstore_site.failover.site import Site
 from objstore_site.home.membership import POSTGRES_PORT, REDIS_PORT
@@ -135,6 +136,7 @@ def patroni_config(site: Site, roster: Roster, max_connections: int) -> dict[str
     # Patroni reads these only at its start, and asks them for etcd's members when one fails. This
     # host is always among them, because it may become a voter later.
     seeds = sorted({host.address, *(one.address for one in site.located(roster).voters)})
+    may_promote = roster.may_lead(host) and not damage_mark.is_deposed(site, roster.epoch)
     config = {
         "scope": "objstore",
         "name": site.name,
@@ -160,7 +162,7 @@ def patroni_config(site: Site, roster: Roster, max_connections: int) -> dict[str
             **_postgresql(site, roster, pem),
         },
         "watchdog": {"mode": "off"},
-        "tags": {"nofailover": not roster.may_lead(host), "nosync": not roster.may_lead(host)},
+        "tags": {"nofailover": not may_promote, "nosync": not roster.may_lead(host)},
     }
     if roster.anchor == site.name:
         config["bootstrap"] = {"dcs": cluster_wide(max_connections)}

@@ -1,4 +1,4 @@
-"""The runner's side of a cluster's automatic merge, which is in `recovery/unattended.py`."""
+"""The runner's side of a cluster's automatic merge or rebuild, in `recovery/unattended.py`."""
 
 from __future__ import annotations
 
@@ -15,6 +15,7 @@ from objstore_core.base.io.files import replace_durably
 from objstore_core.base.isolation import python_command
 from objstore_site import locks
 from objstore_site.failover.reports import read_view
+from objstore_site.failover.roster import Roster
 from objstore_site.failover.site import Site
 from objstore_site.system.installation import REPOSITORY
 from objstore_site.system.marks import MARK
@@ -26,6 +27,11 @@ _ATTEMPT_FILE = "automatic-merge.json"
 def merge_lock(site: Site) -> Path:
     """The file that `objstore reconcile` locks, whoever has started it."""
     return site.directory / "reconcile.lock"
+
+
+def rebuild_subject(roster: Roster) -> str:
+    """The subject of the attempt to replace this epoch's damaged database."""
+    return f"damage in epoch {roster.epoch}"
 
 
 @dataclass(frozen=True)
@@ -72,6 +78,11 @@ class MergeTrigger:
         self._start()
         notice = notices.read(site.home.path).get(notices.RECOVERY)
         return f"is older than the drives. {notice or 'Merging; see logs/reconcile.log.'}"
+
+    def begin_rebuild(self) -> None:
+        """Call it while the agent wants the damaged primary rebuilt."""
+        if self._is_due():
+            self._start()
 
     def end_abandoned_pause(self) -> None:
         """Call it while the cluster is paused, which it would stay if the merge was killed."""

@@ -1,4 +1,4 @@
-"""Clones a standby again when it cannot catch up, without ever leaving it without a copy."""
+"""Reclones a standby that is damaged or cannot catch up, and never leaves it without a copy."""
 
 from __future__ import annotations
 
@@ -8,7 +8,8 @@ from collections.abc import Mapping
 from dataclasses import dataclass
 from time import monotonic
 
-from objstore_site.failover import clones
+from objstore_site.embedded.postgres import EmbeddedPostgres
+from objstore_site.failover import clones, damage_plan
 from objstore_site.failover.base_backup import CloneError, Source
 from objstore_site.failover.database import DatabaseState
 from objstore_site.failover.etcd import CLONING, Entry, Etcd
@@ -25,6 +26,7 @@ _NOT_STREAMING_S = 120.0
 _STUCK_S = 900.0
 _TEST_EVERY_S = 3.0
 _RETRY_AFTER_S = 60.0
+_STOPPED_WITHIN_S = 180.0
 
 
 @dataclass(frozen=True, kw_only=True)
@@ -62,7 +64,10 @@ class Recloner:
     async def check(self, now: Observation) -> None:
         self.wants_stop = False
         state, primary = now.state, now.primary
-        if state.is_primary or state.is_streaming:
+        is_replaced = now.own.damage and (
+            self.is_cloning or damage_plan.may_replace(now.own, primary)
+        )
+        if state.is_primary or (state.is_streaming and not is_replaced):
             if state.is_streaming and clones.replaced(self._site).exists():
                 if not _is_caught_up(now):
                     return
@@ -75,6 +80,8 @@ class Recloner:
             self._stalled.duration_s(False)  # one late report must not undo hours of copying
         elif primary is None or primary.profile.name == self._site.name:
             await self._give_up(now, "")
+        elif primary.damage:
+            await self._give_up(now, "It is not cloned from a damaged primary.")
         elif not now.own.has_quorum:
             self._stalled.duration_s(False)  # neither the turn nor a pause is known
         elif self._copying is not None or self._has_clone:
@@ -98,6 +105,8 @@ class Recloner:
         if now.own.wal_timeline > primary.wal_timeline > 0:
             await self._give_up(now, "Its copy has a later timeline than the primary, and is kept.")
             return False
+        if damage_plan.may_replace(now.own, primary) and not self.is_cloning:
+            return True
         lsn = now.state.received_lsn
         limit_s = _WAL_GONE_S if lsn < primary.oldest_wal_lsn else _NOT_STREAMING_S
         if self._stalled.duration_s(True) <= (limit_s if lsn else _STUCK_S):
@@ -122,13 +131,21 @@ class Recloner:
             return
         revision = now.turn.revision if now.turn else 0
         if await self._etcd.swap(CLONING, revision, self._site.name.encode()):
-            log.warning("This standby cannot catch up, so it is cloned again")
+            cause = "is damaged" if now.own.damage else "cannot catch up"
+            log.warning("This standby %s, so it is cloned again", cause)
             self.is_cloning, self._source = True, primary.profile.name
             self.activity = "It is being cloned again, beside its old copy."
-            self._copying = asyncio.create_task(self._copy(primary))
+            self._copying = asyncio.create_task(self._copy(now.own, primary))
 
-    async def _copy(self, primary: Report) -> None:
+    async def _copy(self, own: Report, primary: Report) -> None:
         site = self._site
+        # The runner stops a damaged standby, which would confirm commits that the clone lacks.
+        server = EmbeddedPostgres(site.home.database, site.postgres_sockets)
+        deadline = monotonic() + _STOPPED_WITHIN_S
+        while own.damage and server.postmaster():
+            if monotonic() > deadline:
+                raise CloneError("The damaged standby does not stop.")
+            await asyncio.sleep(0.5)
         await asyncio.to_thread(clones.discard, site, clones.verified(site))
         source = Source(site, primary.profile.address)
         await source.clone(clones.unfinished(site), primary.roster.postgres_major)

@@ -75,6 +75,11 @@ class Report(msgspec.Struct, frozen=True, kw_only=True):
     is_cloning: bool = False
     # The password that this host's servers run with. None from a release that cannot rotate it.
     password: Progress | None = None
+    # What a check has found in this host's copy of the database.
+    damage: str = ""
+    # Only from the primary: how its damage is repaired, and whether it has passed its last check.
+    repair_advice: str = ""
+    is_verified: bool = False
 
 
 class View(msgspec.Struct, frozen=True, kw_only=True):
@@ -93,6 +98,10 @@ class View(msgspec.Struct, frozen=True, kw_only=True):
     health: dict[str, Health] = {}
     # Whether the runner should stop this standby for the sake of its clone.
     wants_stop_for_clone: bool = False
+    is_cloning: bool = False
+    is_primary_damaged: bool = False
+    # Whether the runner should begin to rebuild this host's damaged primary.
+    wants_rebuild: bool = False
 
 
 def health_of(reports: Mapping[str, Report]) -> dict[str, Health]:

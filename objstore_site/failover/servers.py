@@ -23,6 +23,7 @@ from objstore_site.embedded.servers import LocalServers, max_connections
 from objstore_site.failover import (
     certificates,
     clones,
+    damage_mark,
     data_directory,
     etcd_stop,
     etcd_versions,
@@ -63,7 +64,7 @@ class ClusterServers:
         self._redis: EmbeddedRedis | None = None
         self._etcd_data: Path | None = None
         self._patroni_text = ""
-        self._configured_for: Roster | None = None
+        self._configured_for: tuple[Roster, bool] | None = None
         self._needs_reload = False
         self._patroni_voters: set[str] = set()
         self._announced: Servers | None = None
@@ -252,6 +253,14 @@ class ClusterServers:
             self._stop_redis()
             self._stop_etcd()
             return []
+        if view.wants_rebuild:
+            self.merge.begin_rebuild()
+        if view.is_cloning and damage_mark.read(self.site, roster.epoch):
+            self._stop_database()
+            if view.wants_stop_for_clone:
+                self._make_way_for_clone()
+            self._follow_etcd(view)
+            return self._follow_redis(roster)
         if not self._patroni_text:
             self._take_over(roster)
         elif view.wants_stop_for_clone:
@@ -321,8 +330,9 @@ class ClusterServers:
         if not site.own_entry(roster).runs_etcd and voters.isdisjoint(self._patroni_voters):
             self._end("patroni")  # it reads etcd's addresses only at its start
         child = self._children.get("patroni")
-        if child is None or roster != self._configured_for:
-            self._configured_for = roster
+        wanted = (roster, damage_mark.is_deposed(site, roster.epoch))
+        if child is None or wanted != self._configured_for:
+            self._configured_for = wanted
             settings = members.patroni_config(site, roster, max_connections(site.config))
             if (text := yaml.safe_dump(settings)) != self._patroni_text:
                 self._write_private(members.patroni_file(site.config).name, text)
@@ -332,6 +342,8 @@ class ClusterServers:
         if self._needs_reload and child and child.process and _is_listening(site):
             os.kill(child.process.pid, signal.SIGHUP)
             self._needs_reload = False
+        if view.is_primary_damaged and not data_directory.has_database(site):
+            return  # Patroni would clone the damage
         # Started earlier, it would find no etcd and sleep for five seconds.
         if child is None and site.name in view.with_quorum:
             self._patroni_voters = voters

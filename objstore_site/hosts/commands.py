@@ -26,7 +26,7 @@ from objstore_site.home import membership
 from objstore_site.hosts import maintenance, removal, shared_settings
 from objstore_site.keys import cluster_password
 from objstore_site.recovery import lost_database as recovery
-from objstore_site.recovery.cluster import DAMAGE_FOUND, FromBackup, FromOwnCopy
+from objstore_site.recovery.cluster import DAMAGE_FOUND, FromBackup, FromOwnCopy, salvaging
 from objstore_site.system import network
 from storage_nodes.cluster import restarts
 from storage_nodes.models import Drive
@@ -235,11 +235,20 @@ def _settings(options: Options) -> Answer:
     return shared_settings.own_listing(config())
 
 
+def _choose_source(survey: recovery.Survey, wanted: str | None) -> str:
+    damaged = survey.damaged_primary
+    if not damaged and survey.has_database:
+        raise CommandError("The cluster's database is running, so there is nothing to recover.")
+    if damaged not in ("", survey.site.name):
+        raise CommandError(f"Run this on {damaged}, whose damaged database has the last changes.")
+    if wanted == recovery.STANDBY and survey.own_damage:
+        raise CommandError("This host's copy of the database is damaged. Leave out --from.")
+    return wanted or survey.best_source()
+
+
 def _recover(options: Options) -> Answer:
     survey = recovery.Survey.take(_site(), [network.normalize(one) for one in options["host"]])
-    if survey.has_database:
-        raise CommandError("The cluster's database is running, so there is nothing to recover.")
-    chosen = options["source"] or survey.best_source()
+    chosen = _choose_source(survey, options["source"])
     if (objection := survey.objection()) and not options["source"]:
         raise CommandError(f"{objection} To recover here all the same, give a source with --from.")
     if not options["yes"]:
@@ -266,7 +275,8 @@ def _recover(options: Options) -> Answer:
         recovery.JOURNAL: recovery.from_journal([f"--{one.replace('_', '-')}" for one in flags]),
         recovery.BACKUP: backup,
     }
-    roster = recovery.recover(survey, sources[chosen], _say)
+    salvage = salvaging(_say, accept_gaps=options["accept_gaps"]) if survey.own_damage else None
+    roster = recovery.recover(survey, sources[chosen], _say, salvage=salvage)
     if report := backup.report or own.report:
         _say(report)
     missing = [host.name for host in survey.missing]

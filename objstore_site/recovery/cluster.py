@@ -5,13 +5,16 @@ from __future__ import annotations
 import os
 import shutil
 import subprocess
-from collections.abc import Sequence
+from collections.abc import Callable, Sequence
+from contextlib import suppress
 from dataclasses import dataclass
 from datetime import UTC, datetime
 from pathlib import Path
 
+import psycopg
+
 from objstore_core.base.config import environment
-from objstore_core.base.errors import BackupError, InvalidRequest
+from objstore_core.base.errors import BackupError, ConfigurationError, InvalidRequest
 from objstore_core.base.isolation import python_command
 from objstore_features.backup import catalog, scratch
 from objstore_features.backup.destinations.opening import find_backups
@@ -19,14 +22,19 @@ from objstore_features.backup.postgres.data_directory import standalone
 from objstore_site.embedded.postgres import EmbeddedPostgres
 from objstore_site.failover import data_directory
 from objstore_site.failover.site import Site
-from objstore_site.recovery.lost_database import Survey
-from objstore_site.recovery.restore import Restored, consequence
+from objstore_site.home.drives import all_drives
+from objstore_site.recovery import last_changes
+from objstore_site.recovery.lost_database import Source, Survey
+from objstore_site.recovery.restore import Restored, consequence, open_drives
+from storage_nodes.journal.rebuild import history
+from storage_nodes.journal.rebuild.directories import Directory
 from storage_nodes.node import trash
 
 # The database was restored, but the data of some objects was not found.
 DAMAGE_FOUND = 3
 # Replay the WAL that the directory has, and then take connections on a new timeline.
 _PROMOTION = {"restore_command": "false", "hot_standby": "off"}
+_LATER_CHANGE = "SELECT FROM change WHERE (xid, id) > (%s::text::xid8, %s) LIMIT 1"
 
 
 @dataclass(kw_only=True)
@@ -103,6 +111,39 @@ class FromOwnCopy:
         if done.returncode not in (0, DAMAGE_FOUND):
             raise InvalidRequest("The recovery failed; the cluster is as it was.")
         self.report, self.found_damage = done.stdout.strip(), done.returncode == DAMAGE_FOUND
+
+
+def salvaging(say: Callable[[str], None], *, accept_gaps: bool = False) -> Source:
+    """For `recover`: journals a damaged primary's last changes, and refuses to lose any.
+
+    They may be many, because a primary that is damaged at its promotion never begins a journal.
+    """
+
+    def salvage(site: Site, nodes: Sequence[str]) -> None:
+        data, directories = site.home.database, open_drives(all_drives(site.home.path), nodes)[0]
+        try:
+            if last_changes.salvage(data, directories) and _is_journaled(data, directories):
+                return
+        except ConfigurationError as error:
+            say(error.message)
+        finally:
+            directories.clear()  # unlocks the drives
+        problem = "The damaged database may have changes that cannot be copied to the journal."
+        if not accept_gaps:
+            raise InvalidRequest(
+                f"{problem} The cluster is as it was. To rebuild without them, run"
+                " `objstore cluster recover --yes --accept-gaps`."
+            )
+        say(problem)
+
+    return salvage
+
+
+def _is_journaled(data: Path, directories: Sequence[Directory]) -> bool:
+    if journal := history.find(directories):
+        with suppress(psycopg.Error), last_changes.embedded(data) as connection:
+            return not connection.execute(_LATER_CHANGE, journal.last).rowcount
+    return False
 
 
 def flush_journal(*, is_required: bool = False) -> None:

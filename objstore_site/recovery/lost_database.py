@@ -22,7 +22,7 @@ from objstore_core.base.errors import InvalidRequest
 from objstore_core.base.isolation import python_command
 from objstore_site import locks
 from objstore_site.embedded.postgres import EmbeddedPostgres, create_database
-from objstore_site.failover import data_directory, members
+from objstore_site.failover import damage_mark, data_directory, members
 from objstore_site.failover.client import Agents, offers_drives, primary_of
 from objstore_site.failover.reports import Report
 from objstore_site.failover.roster import Host, Profile, Role, Roster
@@ -105,13 +105,26 @@ class Survey:
             return True
         return False
 
+    @property
+    def own_damage(self) -> damage_mark.Mark | None:
+        """What is known to be wrong with this host's copy."""
+        return damage_mark.read(self.site, self.roster.epoch)
+
+    @property
+    def damaged_primary(self) -> str:
+        """The primary's name if it runs but is damaged, and otherwise empty."""
+        primary = primary_of(self.roster, self.reports)
+        return primary.name if primary and self.reports[primary.name].damage else ""
+
     def best_source(self) -> str:
         """This host's own copy, which is rolled forward if it is old, or else the journal."""
-        return STANDBY if self.has_own_copy else JOURNAL
+        return STANDBY if self.has_own_copy and not self.own_damage else JOURNAL
 
     def objection(self) -> str:
         """Why a recovery on this host would lose more than necessary; empty if it would not."""
         site, roster = self.site, self.roster
+        if self.damaged_primary == site.name or (self.own_damage and roster.anchor == site.name):
+            return ""
         others = {
             name: report
             for name, report in self.reports.items()
@@ -121,8 +134,9 @@ class Survey:
             return f"{roster.anchor} has the database and is running. See the logs there."
         if roster.anchor == site.name and not roster.is_ha and data_directory.has_database(site):
             return "This host still has the database. Start `objstore run`."
-        left = [one.name for one in roster.voters if one.name in others]
-        if self.has_own_copy and site.own_entry(roster).role is Role.VOTER:
+        intact = {name for name, report in others.items() if not report.damage}
+        left = [one.name for one in roster.voters if one.name in intact]
+        if self.best_source() == STANDBY and site.own_entry(roster).role is Role.VOTER:
             left.append(site.name)
         if not roster.anchor and 2 * len(left) > len(roster.voters):
             return (
@@ -133,7 +147,7 @@ class Survey:
         positions = {
             host.name: (others[host.name].wal_timeline, others[host.name].wal_lsn)
             for host in roster.members
-            if host.name in others
+            if host.name in (others if self.own_damage else intact)
         }
         best = max(positions, key=lambda name: positions[name], default=None)
         if best is not None and positions[best] > own:
@@ -145,18 +159,29 @@ class Survey:
         return data_directory.has_copy(self.site, self.roster.epoch)
 
 
-def recover(survey: Survey, source: Source | None, say: Callable[[str], None]) -> Roster:
-    """Without a `source`, this host's own copy of the database becomes the primary."""
+def recover(
+    survey: Survey,
+    source: Source | None,
+    say: Callable[[str], None],
+    *,
+    salvage: Source | None = None,
+) -> Roster:
+    """Without a `source`, this host's own copy of the database becomes the primary.
+
+    `salvage` runs during the pause, while the former data directory is still in its place.
+    """
     survey.site.directory.mkdir(mode=0o711, exist_ok=True)
     with (survey.site.directory / "recovery.lock").open("w") as lock:
         try:
             fcntl.flock(lock, fcntl.LOCK_EX | fcntl.LOCK_NB)
         except BlockingIOError:
             raise InvalidRequest("A recovery is already running on this host.") from None
-        return _recover(survey, source, say)
+        return _recover(survey, source, say, salvage)
 
 
-def _recover(survey: Survey, source: Source | None, say: Callable[[str], None]) -> Roster:
+def _recover(
+    survey: Survey, source: Source | None, say: Callable[[str], None], salvage: Source | None
+) -> Roster:
     site, agents = survey.site, Agents(survey.site)
     if source is None and not survey.has_own_copy:
         raise InvalidRequest("This host has no copy of the database.")
@@ -176,6 +201,8 @@ def _recover(survey: Survey, source: Source | None, say: Callable[[str], None]) 
         say("Waiting for the hosts to pause.")
         nodes = _wait_until_paused(survey, agents, paused, needs_drives=source is not None)
         data_directory.undo_replacement(site)
+        if salvage:
+            salvage(site, nodes)
         if source and (
             former := data_directory.replace_database(site, lambda: source(site, nodes))
         ):

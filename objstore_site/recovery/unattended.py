@@ -1,4 +1,4 @@
-"""The merge that the primary of a highly available cluster runs while requests are refused."""
+"""The merge and the rebuild that the primary of a highly available cluster runs by itself."""
 
 from __future__ import annotations
 
@@ -6,22 +6,29 @@ import signal
 from collections.abc import Callable
 from contextlib import suppress
 
-from django.db import connections
+from django.db import Error, connections
 
 from objstore_core.base import notices
 from objstore_core.base.errors import StoreError
 from objstore_core.base.version import CONFLICT
+from objstore_core.django_helpers import statements
+from objstore_site.failover import damage_mark
 from objstore_site.failover.client import primary_of
-from objstore_site.failover.merge_trigger import Attempt
+from objstore_site.failover.merge_trigger import Attempt, rebuild_subject
+from objstore_site.failover.reports import read_view
 from objstore_site.failover.site import Site
 from objstore_site.recovery import lost_database
-from objstore_site.recovery.cluster import FromOwnCopy, flush_journal
-from objstore_site.recovery.lost_database import Survey
+from objstore_site.recovery.cluster import FromOwnCopy, flush_journal, salvaging
+from objstore_site.recovery.lost_database import Source, Survey
 from objstore_site.system.waiting import NotInTime, wait_until
 from storage_nodes.cluster import holds, upgrades
 from storage_nodes.models import DriveCoverage
 
 _PRIMARY_WITHIN_S = 240.0
+_WAS_JUST_REBUILT = """
+SELECT true FROM database_history
+ WHERE cause = 'rebuild' AND began BETWEEN now() - interval '1 day' AND now() LIMIT 1
+"""
 
 
 def merge(survey: Survey, say: Callable[[str], None]) -> None:
@@ -32,9 +39,12 @@ def merge(survey: Survey, say: Callable[[str], None]) -> None:
         Attempt(last.subject).write(site)
         return
     primary = primary_of(survey.roster, survey.reports)
-    if primary is None or primary.name != site.name or not holds.refuses_requests():
+    if primary is None or primary.name != site.name:
         return
-    if holds.current().damage:
+    if damage_mark.read(site, survey.roster.epoch):
+        _rebuild(survey, say)
+        return
+    if not holds.refuses_requests() or holds.current().damage:
         return
     subject = _newer_journals()
     if subject == last.subject:
@@ -42,7 +52,26 @@ def merge(survey: Survey, say: Callable[[str], None]) -> None:
     elif obstacle := _obstacle(survey):
         _post(site, f"The automatic merge is waiting. {obstacle}")
     else:
-        _run(survey, subject, say)
+        source = FromOwnCopy(options=["--automatic"])
+        flush_journal()
+        _run(survey, subject, source, say)
+        say(source.report)
+        wait_for_primary(site)
+
+
+def _rebuild(survey: Survey, say: Callable[[str], None]) -> None:
+    """Replace the damaged primary, if its agent has decided that."""
+    site, subject = survey.site, rebuild_subject(survey.roster)
+    view = read_view(site.home.path)
+    if not (view and view.wants_rebuild) or survey.missing or Attempt.read(site).subject == subject:
+        return
+    with suppress(Error):  # that table may be the damaged one
+        if statements.one(_WAS_JUST_REBUILT):
+            say("The database is damaged again within a day of its rebuild. Check the hardware.")
+            Attempt(subject).write(site)
+            return
+    _run(survey, subject, lost_database.from_journal([]), say, salvaging(say))
+    wait_for_primary(site)
 
 
 def _newer_journals() -> str:
@@ -67,24 +96,27 @@ def _obstacle(survey: Survey) -> str:
     return ""
 
 
-def _run(survey: Survey, subject: str, say: Callable[[str], None]) -> None:
-    site, source = survey.site, FromOwnCopy(options=["--automatic"])
+def _run(
+    survey: Survey,
+    subject: str,
+    source: Source,
+    say: Callable[[str], None],
+    salvage: Source | None = None,
+) -> None:
+    site = survey.site
     notices.post(site.home.path, notices.RECOVERY, None)
-    flush_journal()
     connections.close_all()
     Attempt(subject, is_unfinished=True).write(site)
     # A service manager that stops this host must not leave the others paused.
     handler = signal.signal(signal.SIGTERM, signal.default_int_handler)
     try:
-        lost_database.recover(survey, source, say)
+        lost_database.recover(survey, source, say, salvage=salvage)
     except KeyboardInterrupt:
         subject = ""  # it has not failed, so the next start tries again
         raise
     finally:
         signal.signal(signal.SIGTERM, handler)
         Attempt(subject).write(site)
-    say(source.report)
-    wait_for_primary(site)
 
 
 def wait_for_primary(site: Site) -> None:

@@ -48,11 +48,7 @@ class Hold:
     @property
     def fix(self) -> str:
         if self.damage:
-            return (
-                "The store repairs an embedded database by itself, or logs why it cannot. With your"
-                " own PostgreSQL, switch to a standby, or run `objstore rebuild` on an empty"
-                " database."
-            )
+            return _damage_fix()
         if self.ahead:
             return "Run `objstore reconcile` to take that data in."
         if self.unverified:
@@ -107,6 +103,18 @@ def is_compared() -> bool:
 def may_collect(drive: int | None = None) -> bool:
     """Whether this server has compared itself with that drive, or any, and none is in doubt."""
     return bool(statements.one("SELECT may_collect(%s::integer)", drive))
+
+
+def _damage_fix() -> str:
+    home = config().home
+    if (home / "keys" / "members.json").exists():
+        return (
+            "A highly available cluster switches to a standby or rebuilds the database by itself."
+            " Otherwise, run `objstore cluster recover --yes` on the primary's host."
+        )
+    if (home / "postgresql").exists():
+        return "The store restarts and rebuilds the database by itself, or logs why it cannot."
+    return "Switch PostgreSQL to a standby, or run `objstore rebuild` on an empty database."
 
 
 def _listed(drives: list[int]) -> str:

@@ -18,6 +18,7 @@ def survey(tmp_path, monkeypatch):
     site = Fake(name="first", directory=tmp_path, home=Home(tmp_path))
     for name in ("holds", "upgrades", "flush_journal", "connections", "lost_database"):
         monkeypatch.setattr(unattended, name, Mock())
+    unattended.holds.current().damage = ""
     monkeypatch.setattr(unattended, "primary_of", lambda *_: site)
     monkeypatch.setattr(unattended, "_newer_journals", lambda: "1:lineage")
     return Fake(site=site, roster=Fake(recovering="", epoch=1), reports={}, missing=[])

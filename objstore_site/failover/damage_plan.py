@@ -1,0 +1,66 @@
+"""Chooses the least repair for a cluster's damaged database. The functions are pure."""
+
+from __future__ import annotations
+
+from collections.abc import Mapping
+from dataclasses import dataclass
+from enum import Enum, auto
+
+from objstore_site.failover.reports import Report
+
+# How long a standby gets to take over, while nothing else is in the way.
+SWITCH_WITHIN_S = 300.0
+
+
+class Action(Enum):
+    SWITCH = auto()
+    AWAIT_STANDBY = auto()
+    REBUILD = auto()
+    ASK_OPERATOR = auto()
+
+
+@dataclass(frozen=True)
+class Repair:
+    """`advice` is for the status, and `successor` names the standby of a switch."""
+
+    action: Action
+    advice: str
+    successor: str = ""
+
+
+def decide(
+    primary: Report, reports: Mapping[str, Report], *, waited_s: float, has_rebuild_failed: bool
+) -> Repair:
+    """`reports` are those of the running hosts. No copy that was found damaged is tried again."""
+    roster = primary.roster
+
+    def ask(reason: str) -> Repair:
+        command = f"`objstore cluster recover --yes` on {primary.profile.name}"
+        return Repair(Action.ASK_OPERATOR, f"{reason} To rebuild the database now, run {command}.")
+
+    if not roster.is_ha:
+        return ask("The cluster has no standby.")
+    if primary.is_failover_paused:
+        return ask("The repair waits while failover is paused.")
+    eligible = {host.name for host in roster.members if roster.may_lead(host)}
+    untried = {name for name, one in reports.items() if name in eligible and not one.damage}
+    is_patient = waited_s < SWITCH_WITHIN_S
+    for standby in sorted(primary.standbys, key=lambda one: one.lag_bytes):
+        is_ready = standby.name in untried and standby.is_streaming and standby.is_synchronous
+        if is_ready and (is_patient or has_rebuild_failed):
+            return Repair(Action.SWITCH, f"The cluster switches to {standby.name}.", standby.name)
+    if absent := [host.name for host in roster.hosts if host.name not in reports]:
+        return ask(f"The repair waits for these hosts: {', '.join(absent)}.")
+    if untried and is_patient:
+        return Repair(Action.AWAIT_STANDBY, "The cluster switches once a standby has caught up.")
+    if has_rebuild_failed:
+        return ask("The automatic rebuild did not succeed; logs/reconcile.log there says why.")
+    return Repair(Action.REBUILD, "The cluster rebuilds it from the journal.")
+
+
+def may_replace(own: Report, primary: Report | None) -> bool:
+    """Whether a damaged standby may stop to be cloned. Commits must not depend on it."""
+    if not own.damage or primary is None or not primary.is_verified:
+        return False
+    streaming = {one.name for one in primary.standbys if one.is_streaming}
+    return bool(primary.roster.anchor) or streaming != {own.profile.name}

@@ -1,0 +1,40 @@
+"""Checks the pages of this host's primary without the job system, and prints any damage."""
+
+from __future__ import annotations
+
+import sys
+from importlib import import_module
+
+import django
+import psycopg
+
+from objstore_core.base import notices
+from objstore_core.base.config import config
+from objstore_core.base.db.damage import DatabaseDamaged
+from storage_nodes.journal.checking import findings, pages
+
+# Without a report of corruption, only the catalog and other small tables are read.
+_SMALL_TABLE_BYTES = 2 << 20
+
+
+def main() -> None:
+    """The agent runs this with a `DATABASE_URL` that leads to no other host."""
+    django.setup()
+    database = import_module("storage_nodes.journal.checking.database")
+    signal = config().home / "run" / notices.DAMAGE_FILE
+    limit = None if signal.exists() else _SMALL_TABLE_BYTES
+    try:
+        with findings.recording(), database.connect() as connection:
+            repairs = pages.verify(connection, max_table_bytes=limit)
+            database.report_repairs(connection, repairs)
+            if repairs or limit is None:
+                connection.execute("SELECT metadata_suspect()")
+    except DatabaseDamaged as damage:
+        sys.stdout.write(str(damage))
+    except psycopg.Error as error:
+        sys.exit(f"The database could not be checked: {error}")
+    signal.unlink(missing_ok=True)
+
+
+if __name__ == "__main__":
+    main()

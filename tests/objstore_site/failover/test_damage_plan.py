@@ -1,0 +1,76 @@
+"""What a cluster does about its damaged primary `a`, and when a damaged standby is cloned."""
+
+import pytest
+from msgspec.structs import replace
+
+from objstore_site.failover.damage_plan import SWITCH_WITHIN_S, Action, decide, may_replace
+from objstore_site.failover.reports import Report, Standby
+from objstore_site.failover.roster import Host, Profile, Role, founded_by
+
+
+def cluster(
+    *, up="abc", damaged="a", streaming="bc", synchronous="bc", is_ha=True, anchor="", **state
+):
+    hosts = tuple(Host(profile=Profile(name=one, address=one), role=Role.VOTER) for one in "abc")
+    roster = replace(founded_by(hosts[0].profile, is_ha=is_ha), hosts=hosts, anchor=anchor)
+    standbys = tuple(
+        Standby(
+            name=one, is_streaming=True, is_synchronous=one in synchronous, lag_bytes=0, lag_s=0
+        )
+        for one in streaming
+    )
+    return {
+        host.name: Report(
+            profile=host.profile,
+            roster=roster,
+            standbys=standbys,
+            damage="A page is lost." if host.name in damaged else "",
+            **state,
+        )
+        for host in hosts
+        if host.name in up
+    }
+
+
+@pytest.mark.parametrize(
+    ("state", "waited_s", "has_failed", "action", "successor"),
+    [
+        ({}, 0, False, Action.SWITCH, "b"),
+        ({"damaged": "ab"}, 0, False, Action.SWITCH, "c"),
+        ({"synchronous": "c"}, 0, False, Action.SWITCH, "c"),
+        ({"up": "ac"}, 0, False, Action.SWITCH, "c"),
+        ({}, SWITCH_WITHIN_S, True, Action.SWITCH, "b"),
+        ({"streaming": ""}, 0, False, Action.AWAIT_STANDBY, ""),
+        ({"streaming": ""}, SWITCH_WITHIN_S, False, Action.REBUILD, ""),
+        ({}, SWITCH_WITHIN_S, False, Action.REBUILD, ""),
+        ({"damaged": "abc"}, 0, False, Action.REBUILD, ""),
+        ({"anchor": "a"}, 0, False, Action.REBUILD, ""),
+        ({"damaged": "abc"}, 0, True, Action.ASK_OPERATOR, ""),
+        ({"damaged": "ab", "up": "ab"}, 0, False, Action.ASK_OPERATOR, ""),
+        ({"is_failover_paused": True}, 0, False, Action.ASK_OPERATOR, ""),
+        ({"is_ha": False}, 0, False, Action.ASK_OPERATOR, ""),
+    ],
+)
+def test_the_least_repair_is_chosen(state, waited_s, has_failed, action, successor):
+    reports = cluster(**state)
+
+    repair = decide(reports["a"], reports, waited_s=waited_s, has_rebuild_failed=has_failed)
+
+    assert (repair.action, repair.successor) == (action, successor)
+    assert ("recover --yes` on a" in repair.advice) == (action is Action.ASK_OPERATOR)
+
+
+@pytest.mark.parametrize(
+    ("state", "expected"),
+    [
+        ({}, True),
+        ({"streaming": ""}, True),
+        ({"streaming": "b"}, False),
+        ({"is_verified": False}, False),
+        ({"damaged": ""}, False),
+    ],
+)
+def test_a_damaged_standby_waits_for_a_checked_primary_that_can_do_without_it(state, expected):
+    reports = cluster(**{"damaged": "b", "is_verified": True} | state)
+
+    assert may_replace(reports["b"], reports["a"]) == expected
