@@ -156,8 +156,12 @@ def leases_run_out(limit: int) -> list[tuple[UUID, int]]:
 
 
 def seal(segment_id: UUID, epoch: int) -> bool:
-    """Close an open segment to commits, whoever owned it; encode is owed with it."""
-    is_sealed = statements.one("SELECT segment_seal(%s, %s, NULL, NULL, NULL)", segment_id, epoch)
+    """Close an open segment to commits, whoever owned it; encode is owed with it.
+
+    It ends at its last extent, so it stays open while the ledger counts one that is missing.
+    """
+    asked = "SELECT segment_seal(%s, %s, NULL, NULL, NULL) WHERE segment_is_accounted(%s)"
+    is_sealed = statements.one(asked, segment_id, epoch, segment_id)
     if is_sealed:
         metrics.segments_sealed.add(("lease",))
     return bool(is_sealed)

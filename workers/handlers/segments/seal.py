@@ -26,10 +26,10 @@ def seal(subject: str, cursor: Any, context: Context) -> Iterator[Step]:
     """Seal until none is left."""
     sealed = 0
     while found := layouts.leases_run_out(BATCH):
+        before = sealed
         for segment_id, epoch in found:
             FOUND.hit()
-            layouts.seal(segment_id, epoch)
-            sealed += 1
+            sealed += layouts.seal(segment_id, epoch)
             yield Step(done=sealed)
-        if len(found) < BATCH:
+        if len(found) < BATCH or sealed == before:
             return

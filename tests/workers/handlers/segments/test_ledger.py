@@ -11,7 +11,7 @@ from storage_nodes.maintenance import orphans
 from tests.support.drives import ask, big
 from tests.support.sparse import coded_packs, leave, state
 from tests.support.work import perform, rounds_of
-from workers.handlers.segments import collect, compact, encode
+from workers.handlers.segments import collect, compact, encode, seal
 
 pytestmark = pytest.mark.usefixtures("journaled", "at_once")
 
@@ -66,3 +66,16 @@ def test_the_files_of_a_lost_segment_row_are_not_retired(drives):
     silently("DELETE FROM segment")
 
     assert orphans.retire(1, [(pack.id, 1, 0)]) == 0
+
+
+@pytest.mark.parametrize("damage", [LOSE_AN_EXTENT, "DELETE FROM extent"])
+def test_sealing_cuts_nothing_off(drives, monkeypatch, damage):
+    monkeypatch.setattr(seal, "BATCH", 1)
+    pack = big(drives)
+    silently("UPDATE segment SET state = 'open', owner = 'gone', lease_until = now()")
+    silently(damage)
+
+    perform(seal.seal)
+
+    assert state(pack.id) == "open"
+    assert ask("SELECT count(*) FROM job WHERE family = 'scrub_metadata'") == [(1,)]
