@@ -10,6 +10,7 @@ from objstore_core.base.errors import (
     StoreError,
 )
 from objstore_core.base.wording import counted
+from objstore_core.django_helpers import statements
 from objstore_core.jobs.catalogue import DRAIN, JOURNAL
 from objstore_core.jobs.enqueue import enqueue
 from objstore_core.jobs.step import NotYet, Step
@@ -35,6 +36,13 @@ from workers.runtime.pacing import RateLimit
 from workers.runtime.registry import handles
 
 RETRY_S = 5.0
+# The drain relies on an index. This reads the table, and asks the ledger for rows that it lacks.
+_HAS_UNSEEN_SEGMENTS = """
+SELECT EXISTS (SELECT FROM segment WHERE state <> 'dead' AND %s = ANY (drives))
+    OR EXISTS (SELECT FROM segment_account a LEFT JOIN segment s ON s.id = a.segment_id
+                WHERE CASE WHEN s.ctid IS NULL
+                      THEN EXISTS (SELECT FROM extent WHERE segment_id = a.segment_id) END)
+"""
 
 
 @handles(DRAIN)
@@ -67,6 +75,9 @@ def drain(subject: str, cursor: Any, context: Context) -> Iterator[Step]:
             f"{counted(left, 'shard')} left: being written, unreadable, or no other drive has room",
             after_s=RETRY_S,
         )
+    if statements.one(_HAS_UNSEEN_SEGMENTS, drive):
+        statements.rows("SELECT metadata_suspect()")
+        raise NotYet("the drive may have more shards, so the database is checked", after_s=RETRY_S)
     if not here.is_lost(drive):
         wait_if_held()  # files that only a newer history needs have not been moved
         try:

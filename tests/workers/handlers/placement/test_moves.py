@@ -183,3 +183,18 @@ def test_a_drive_is_not_drained_while_a_newer_history_may_need_its_files(drives)
 
     perform(drain.drain, 1)
     assert draining.is_drained(leaving.get())
+
+
+def test_a_drive_is_not_drained_while_a_segment_row_is_lost(drives):
+    SealedPack(drives, [100])
+    leaving = Drive.objects.filter(pk=1)
+    draining.start(leaving.all(), actor="test")
+    statements.changed(
+        "SET session_replication_role = replica; DELETE FROM segment;"
+        " RESET session_replication_role"
+    )
+
+    with pytest.raises(NotYet, match="may have more shards"):
+        perform(drain.drain, 1)
+
+    assert not draining.is_drained(leaving.get())
