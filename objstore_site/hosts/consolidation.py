@@ -27,6 +27,7 @@ from objstore_core.jobs.progress_bar import wait_with_progress
 from objstore_features.backup.destinations.drives import ClusterDrives
 from objstore_site.home import membership
 from objstore_site.home.drives import remembered_drives
+from objstore_site.recovery import metadata_verification
 from storage_nodes.cluster import draining, drives, holds, policy_record, space
 from storage_nodes.cluster.status_text import size_text
 from storage_nodes.maintenance import layouts
@@ -74,9 +75,8 @@ def consolidate(say: Callable[[str], None], *, actor: str) -> Drive:
         for job in draining.start(others.all(), actor=actor):
             wait_with_progress(job)
         _move_backups()
-        with transaction.atomic():
-            for drive in others.all():
-                drives.remove(drive, actor=actor)
+        say("Checking the database.")
+        _remove(others, actor)
     one_drive.mark(home)  # the runner now stops the other nodes
     _delete_removed(home, kept)
     return kept
@@ -174,6 +174,15 @@ def _move_backups() -> None:
             backups.get(name)  # verifies each copy, and drops a damaged one
         if backups.unreachable or backups.replicate(lambda: None):
             raise OperationAborted(f"Not all backups could be copied. {_AGAIN}.")
+
+
+def _remove(others: QuerySet[Drive], actor: str) -> None:
+    """Only rows say that these drives are empty, and their directories are deleted next."""
+    if problem := metadata_verification.verify(repair=True).problem:
+        raise OperationAborted(f"No drive was removed. {problem} {_AGAIN} after the repair.")
+    with transaction.atomic():
+        for drive in others.all():
+            drives.remove(drive, actor=actor)
 
 
 def _delete_removed(home: Path, kept: Drive) -> None:

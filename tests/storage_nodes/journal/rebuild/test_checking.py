@@ -7,12 +7,14 @@ import pytest
 from objects.maintenance import rewrite
 from objects.services.versions.rename import rename
 from objstore_core.base.db.damage import DatabaseDamaged, WrongAnswers
-from objstore_core.base.errors import InternalError
+from objstore_core.base.errors import InternalError, OperationAborted
 from objstore_core.django_helpers import statements
 from objstore_core.jobs.step import NotYet
+from objstore_site.hosts import consolidation
 from storage_nodes.cluster import holds
 from storage_nodes.journal import queries
 from storage_nodes.journal.checking import comparison, pages, scratch
+from storage_nodes.models import Drive
 from tests.support.journals import copy_changes
 from tests.support.namespace import acting
 from tests.support.rebuilding import take_snapshot
@@ -178,3 +180,10 @@ def test_a_table_that_an_earlier_release_left_out_of_its_snapshot_is_no_damage(s
         take_snapshot()
 
     assert not scrub().journal_problem
+
+
+def test_consolidation_removes_no_drive_that_only_seems_empty(space):
+    silently("DELETE FROM segment")
+
+    with pytest.raises(OperationAborted, match="table segment"):
+        consolidation._remove(Drive.objects.all(), "test")
