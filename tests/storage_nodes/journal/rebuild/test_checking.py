@@ -4,7 +4,7 @@ from contextlib import contextmanager
 
 import pytest
 
-from objects.maintenance import rewrite
+from objects.maintenance import missing_rows, rewrite
 from objects.services.versions.rename import rename
 from objstore_core.base.db.damage import DatabaseDamaged, WrongAnswers
 from objstore_core.base.errors import InternalError, OperationAborted
@@ -187,3 +187,13 @@ def test_consolidation_removes_no_drive_that_only_seems_empty(space):
 
     with pytest.raises(OperationAborted, match="table segment"):
         consolidation._remove(Drive.objects.all(), "test")
+
+
+def test_the_usage_reveals_a_lost_version(space):
+    bucket_id = statements.one("SELECT bucket_id FROM version")
+    assert not missing_rows.detect(bucket_id)
+
+    silently("DELETE FROM version WHERE key = 'b'")
+
+    assert missing_rows.detect(bucket_id)
+    assert statements.one("SELECT count(*) FROM job WHERE family = 'scrub_metadata'") == 1
