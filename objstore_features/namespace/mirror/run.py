@@ -144,6 +144,7 @@ def _send_unmerged(sender: Sender) -> Iterator[None]:
         )
         holdings.update(sent_settings=None, home_settings=None, replication_deletes=None)
     yield from _send_all(sender)
+    sender.require_all_rows()
     with roles.locked(mirror.bucket_id) as (bucket, role):
         rows = Mirror.objects.filter(pk=mirror.pk, purpose=Purpose.MERGE, scan__isnull=True)
         if rows.exists() and role == DIVERGED and not sender.pending.exists():
@@ -177,6 +178,7 @@ def _move(here: Membership, mirror: Mirror, fence_s: float) -> Iterator[None]:
         sender = Sender(here, mirror, mirror.cell, merges=False)
         yield from _send_all(sender)
         _require_settings(sender)
+        sender.require_all_rows()
         while not _is_nearly_done(sender):
             yield from _send_all(sender)
             yield
@@ -316,6 +318,7 @@ def _verify(here: Membership, mirror: Mirror) -> Iterator[None]:
         position = verification.verify_page(sender, position)
         rows.update(scan=position)
         yield
+    sender.require_all_rows()
     position = comparison.reads_since(mirror.created)
     while position := comparison.send_side_table(sender, position):
         pass

@@ -18,9 +18,16 @@ from django.db.models import F, Q, QuerySet
 from buckets.models import Bucket
 from buckets.values import BucketView
 from objects import blocking
+from objects.maintenance import missing_rows
 from objects.store import Store
 from objstore_core.base import clock, failpoints
-from objstore_core.base.errors import CellUnavailable, NoSuchVersion, OperationAborted, StoreError
+from objstore_core.base.errors import (
+    CellUnavailable,
+    InvalidBucketState,
+    NoSuchVersion,
+    OperationAborted,
+    StoreError,
+)
 from objstore_core.base.observability import metrics
 from objstore_core.base.version import (
     features_of,
@@ -145,8 +152,16 @@ class Sender:
             columns = map(list, zip(*unique, strict=True))
             statements.changed(_ADD, self.mirror.id, kind, *columns)
 
+    def require_all_rows(self) -> None:
+        """Raises `InvalidBucketState` if this cell has lost rows of the bucket's versions."""
+        if missing_rows.detect(self.mirror.bucket_id):
+            raise InvalidBucketState(missing_rows.MESSAGE)
+
     def _send(self, batch: list[PendingItem]) -> None:
         versions, uploads, gone = self._read(batch)
+        absent = [(row["id"], row["key"]) for row in gone if row["kind"] == PendingItem.VERSION]
+        if len(tombstones.find(self.mirror.bucket_id, absent)) < len(absent):
+            self.require_all_rows()
         self.note_uses(versions)
         failed = self._send_new_names([*gone, *(row for row in versions if row["is_marker"])])
         versions = [row for row in versions if row["id"] not in failed]

@@ -108,3 +108,5 @@ def _after_gap(has_cursor: bool) -> None:
     Mirror.objects.update(has_gaps=True)
     sending = Mirror.objects.exclude(state__in=(Mirror.State.VERIFYING, Mirror.State.REMOVING))
     sending.update(**comparing_again())
+    # Rows that were lost when a verification passed their keys may be back.
+    Mirror.objects.filter(state=Mirror.State.VERIFYING).update(scan=FROM_THE_START)
