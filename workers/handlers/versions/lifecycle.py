@@ -5,14 +5,16 @@ from __future__ import annotations
 from collections.abc import Iterator
 from dataclasses import asdict, dataclass
 from datetime import datetime
+from functools import lru_cache
 from typing import Any
+from uuid import UUID
 
 from django.db.models import QuerySet
 
 from buckets.configuration.lifecycle import LifecycleConfiguration, VersionRetention
 from buckets.models import Bucket
 from buckets.values import BucketView
-from objects.maintenance import indexes
+from objects.maintenance import indexes, missing_rows
 from objects.services.lifecycle.actions import Action, plan
 from objects.services.lifecycle.expiry import expire
 from objects.services.lifecycle.selection import Position, counts, pages
@@ -71,10 +73,19 @@ def _apply(bucket: BucketView, state: _Cursor) -> Iterator[Step]:
         state.action, state.position = 0, None
     for action in _actions(bucket, datetime.fromisoformat(state.now))[state.action :]:
         for due, position in pages(bucket.id, action, state.position):
+            if due and action.kind == "expire_marker":
+                _require_all_rows(bucket.id, state.now)
             state.done += expire(bucket, action, due)
             state.position = position
             yield _step(state)
         state.action, state.position = state.action + 1, None
+
+
+@lru_cache(maxsize=1)
+def _require_all_rows(bucket_id: UUID, pass_began: str) -> None:
+    """Once for each bucket and pass. A marker may hide a lost version that a rebuild restores."""
+    if missing_rows.detect(bucket_id):
+        raise NotYet(missing_rows.MESSAGE, after_s=60)
 
 
 def _step(state: _Cursor) -> Step:

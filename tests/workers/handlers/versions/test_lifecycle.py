@@ -299,3 +299,18 @@ def test_a_jump_of_the_clock_ends_no_retention(house, bucket, skipped_year):
 
     trusted_clock.trust()
     assert house.ask(*delete).status == 204
+
+
+def test_a_marker_stays_while_the_row_that_it_hides_may_be_lost(bucket):
+    control.set_versioning(bucket.id, "Enabled")
+    bucket.ask("DELETE", "key")
+    bucket.age(5)
+    document, count = rules(expiration_days=2), "INSERT INTO usage_delta VALUES (%s, 0, 0, %s)"
+    statements.changed(count, bucket.id, 1)
+
+    with pytest.raises(NotYet, match="fewer versions"):
+        bucket.apply(document)
+
+    assert bucket.versions.get().is_marker
+    statements.changed(count, bucket.id, -1)
+    assert bucket.apply(document) == []
