@@ -16,6 +16,7 @@ from objects.models import Version
 from objstore_core.base.config import config, override
 from objstore_core.base.errors import OperationAborted
 from objstore_core.base.names import random_hex
+from objstore_core.django_helpers import statements
 from objstore_core.jobs.models import Job
 from objstore_core.jobs.step import NotYet
 from objstore_core.kms import keyring
@@ -269,3 +270,17 @@ def test_operators_manage_keys_in_the_dashboard_and_the_admin(api, operator):
         operator.get(f"kms-keys/{name}"),
     ):
         assert (name in page.text, key.versions[0][1] in page.text) == (True, False)
+
+
+def test_a_rewrap_does_not_finish_while_a_row_is_lost(bucket):
+    key = new_key()
+    run_json("kms", "rotate", key)
+    count = "INSERT INTO usage_delta SELECT id, 0, 0, %s FROM bucket WHERE name = %s"
+    statements.changed(count, 1, bucket)
+    try:
+        with pytest.raises(NotYet, match="fewer versions"):
+            perform(rewrap, key)
+    finally:
+        statements.changed(count, -1, bucket)
+
+    assert KmsKey.objects.get(name=key).rewrapping

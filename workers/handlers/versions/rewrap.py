@@ -9,9 +9,11 @@ from contextlib import ExitStack
 from typing import Any
 from uuid import UUID
 
+from buckets.models import Bucket
 from objects import blocking
 from objects.encryption import data_keys
 from objects.engine.amending import amend
+from objects.maintenance import missing_rows
 from objects.metadata.found import Question
 from objects.store import Store
 from objects.values import wire
@@ -77,6 +79,10 @@ def _steps(key: KmsKey, cursor: Any) -> Iterator[Step]:
     if cursor["error"]:
         yield Step(done=0, cursor=cursor | {"after": _FIRST, "done": 0, "error": ""})
         raise OperationAborted(cursor["error"])
+    # The operator may destroy the former key version once this job has finished.
+    if any(map(missing_rows.detect, Bucket.objects.values_list("id", flat=True))):
+        yield Step(done=0, cursor=cursor | {"after": _FIRST, "done": 0})
+        raise NotYet(missing_rows.MESSAGE, after_s=60)
     finished = KmsKey.objects.filter(id=key.id, rewrapped_version__lt=key.version)
     finished.update(rewrapped_version=key.version)
 
