@@ -52,6 +52,10 @@ _LABELS_IN_USE = f"""
         OR EXISTS (SELECT FROM version WHERE {MOVING} AND tiering ->> 'target' = %(name)s)
         OR EXISTS (SELECT FROM upload WHERE state = 'open' AND storage_class = %(name)s)
 """
+_HAS_ARCHIVED = """
+    SELECT EXISTS (SELECT FROM version
+                    WHERE tiering ? 'copy' AND coalesce(tiering ->> 'tier', storage_class) = %s)
+"""
 _LEVELS_IN_USE = f"""
     SELECT EXISTS (SELECT FROM access_level) OR EXISTS (SELECT FROM bucket b, LATERAL (
                SELECT FROM version WHERE bucket_id = b.id AND {STATE} IN ('c', 'n') AND {BY_AGE}
@@ -175,6 +179,12 @@ def dependents(row: StorageClass) -> Iterator[Dependent]:
         yield Dependent(
             f"{row.name} still holds remote copies. Those of deleted or moved objects stay for the"
             " trash period, which `objstore cluster reclaim` ends.",
+            blocks=True,
+        )
+    elif statements.one(_HAS_ARCHIVED, row.name):
+        yield Dependent(
+            f"Objects are archived on {row.name}, but the records of their copies are missing."
+            " Run `objstore cluster verify`.",
             blocks=True,
         )
     if row.name not in BUILT_IN and statements.one(_LABELS_IN_USE, name=row.name):

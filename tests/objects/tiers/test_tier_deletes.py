@@ -5,7 +5,9 @@ from uuid import uuid4
 import pytest
 
 from objects.models import RemoteCopy
+from objects.services.tiers import control
 from objects.tiers import remote
+from objstore_core.base.errors import DeleteConflict
 from objstore_core.jobs import instance
 from objstore_core.jobs.models import StoreInstance
 from tests.support.in_process.tiered import (
@@ -50,3 +52,12 @@ def test_a_shared_copy_stays_for_a_version_whose_row_is_missing(tiered):
     tiered.s3("DELETE", "key", expect=204)
 
     assert (collect(), len(tiered.blobs())) == ("", 3)
+
+
+def test_a_tier_stays_when_the_rows_of_its_copies_are_missing(tiered):
+    tiered.archive("key")
+    name = RemoteCopy.objects.get().tier_id
+    RemoteCopy.objects.all().delete()
+
+    with pytest.raises(DeleteConflict, match="copies are missing"):
+        control.remove(name, actor="test")
