@@ -52,7 +52,7 @@ def fetch(config: Config, drives: Sequence[Path], evidence: Evidence = no_eviden
     renewed = []
     for name, path in exporting.store_places(config).items():
         own = _own(path)
-        if (best := _choose(config, name, own, copies, evidence)) in ("", own):
+        if (best := _choose(name, own, copies, evidence)) in ("", own):
             continue
         try:
             path.resolve().parent.mkdir(mode=0o700, parents=True, exist_ok=True)
@@ -183,7 +183,7 @@ def _checked_files(config: Config, copies: list[Files], evidence: Evidence) -> F
     files = {}
     for name, path in exporting.store_places(config).items():
         own = _own(path)
-        best = _choose(config, name, own, copies, evidence)
+        best = _choose(name, own, copies, evidence)
         if name in KINDS and not (own and best == own and all(evidence(name, own).values())):
             raise BadFormat(f"{path} is missing, damaged or not this store's current key.")
         if best:
@@ -191,10 +191,10 @@ def _checked_files(config: Config, copies: list[Files], evidence: Evidence) -> F
     return files
 
 
-def _choose(config: Config, name: str, own: str, copies: list[Files], evidence: Evidence) -> str:
+def _choose(name: str, own: str, copies: list[Files], evidence: Evidence) -> str:
     versions = [files[name] for files in copies if name in files]
-    if name == DJANGO_KEY and config.console.secret_key_file != config.home / "keys" / name:
-        # The operator may change a file of their own, so only a shortened one counts as wrong.
+    if name == DJANGO_KEY and own.strip().isprintable():
+        # The operator replaces it after a leak, so only a shortened one counts as wrong.
         versions = [one for one in versions if one.startswith(own.strip())]
     return arbitration.choose(name, own, versions, evidence)
 

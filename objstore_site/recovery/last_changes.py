@@ -151,8 +151,9 @@ def _salvage(connection: Connection, directories: Sequence[Directory]) -> None:
 
 def _is_continued_by(journal: history.History, connection: Connection) -> bool:
     with suppress(psycopg.Error):
-        state = connection.execute(_STATE, [journal.lineage]).fetchone()
-        if state is not None and Place(*state[1:]) == journal.last:
+        [(state,)] = connection.execute("SELECT journal_baseline()")
+        reached = state and (state["lineage"], Place(int(state["xid"]), state["id"]))
+        if reached == (str(journal.lineage), journal.last):
             return True
     return bool(connection.execute(_HAS_CHANGE, journal.last).rowcount)
 

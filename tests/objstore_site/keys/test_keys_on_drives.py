@@ -115,7 +115,7 @@ def confirming(files):
 WRONG = {
     "master.key": "ab" * 32,
     "node.key": json.dumps({"cluster": str(uuid4()), "key": "ab" * 32}),
-    "django.key": "another",
+    "django.key": "a-key",
     "credentials.json": '{"secret_key": "former"}',
 }
 
@@ -212,3 +212,12 @@ def test_the_flag_without_a_secret_is_refused(tmp_path):
 
     with pytest.raises(ConfigurationError, match="root password"):
         on_drives.maintain(config, drives)
+
+
+def test_a_new_key_for_django_replaces_the_copies(tmp_path):
+    config, drives = store_with_copies(tmp_path)
+    config.console.secret_key_file.write_text("after-a-leak")
+
+    assert not on_drives.fetch(config, drives)
+    assert on_drives.update(config, drives) == 3
+    assert copies_on(drives[:1])[0]["django.key"] == "after-a-leak"

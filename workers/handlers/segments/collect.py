@@ -129,7 +129,9 @@ def trash_due(here: Storage, context: Context) -> Iterator[str | None]:
 
 
 def _clear(row: RetiredRow, here: Storage) -> None:
-    claimed = retired.claim(row)
+    if not (claimed := retired.claim(row)):
+        retired.put_off(row, AGAIN_AFTER_S)
+        return
     drives = [0 if here.is_removed(drive) else drive for drive in claimed]
     CLAIMED.hit()
     if run(garbage.trash(row, drives, here.stores)):

@@ -79,3 +79,15 @@ def test_sealing_cuts_nothing_off(drives, monkeypatch, damage):
 
     assert state(pack.id) == "open"
     assert ask("SELECT count(*) FROM job WHERE family = 'scrub_metadata'") == [(1,)]
+
+
+def test_the_sources_of_a_compaction_stay_while_the_row_of_its_target_is_lost(drives):
+    for pack in coded_packs(drives, 2):
+        leave(pack, 2)
+    perform(compact.compact)
+    before = drives.files()
+    silently("DELETE FROM segment WHERE state = 'stored'")
+
+    rounds_of(collect.collect, 2)
+
+    assert drives.files() == before
