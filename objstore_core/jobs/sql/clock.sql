@@ -8,7 +8,7 @@ END
 $$;
 
 -- clock_reading: the row of `clock_state`. If that is lost, its last journaled state stands in, or else
--- the last change before this server started. A new database has none of them.
+-- the last change before this server started. A store that never ran has none of them.
 CREATE OR REPLACE FUNCTION clock_reading() RETURNS TABLE (seen timestamptz, jumps jsonb)
 LANGUAGE plpgsql STABLE AS $$
 BEGIN
@@ -18,7 +18,7 @@ BEGIN
             SELECT body FROM change WHERE kind = 'configuration' AND body ->> 'table' = 'clock_state'
              ORDER BY xid DESC, id DESC LIMIT 1) latest WHERE body ->> 'operation' <> 'delete';
     END IF;
-    IF NOT FOUND THEN
+    IF NOT FOUND AND EXISTS (SELECT FROM store_instance) THEN
         RETURN QUERY SELECT at, '[]'::jsonb FROM change WHERE at < pg_postmaster_start_time()
                       ORDER BY xid DESC, id DESC LIMIT 1;
     END IF;

@@ -18,6 +18,7 @@ SEGMENT = (
     " VALUES (gen_random_uuid(), 'ec-6-3', 'replicated', '{}', 1, 'x',"
     " now() - interval '1 s', '{{1,2,3}}')"
 )
+CHECKED = "INSERT INTO metadata_check (checked, origin) VALUES (now(), journal_origin())"
 PASS = """
     INSERT INTO job_done
     SELECT (jsonb_populate_record(NULL::job_done, to_jsonb(job) || jsonb_build_object(
@@ -31,6 +32,7 @@ PASS = """
 def idle(journaled):
     queue_due()
     statements.changed(PASS)
+    statements.changed(CHECKED)
     statements.changed("DELETE FROM job")
     statements.changed("UPDATE journal_state SET copied = now() - interval '1 day'")
 
@@ -65,6 +67,7 @@ def test_an_idle_store_has_no_work():
         ),
         ("backup_wal", "UPDATE backup_state SET chain = 'chain', wal_error = 'full'"),
         ("backup_wal", "UPDATE backup_state SET chain = 'chain'; DELETE FROM journal_state"),
+        ("scrub_metadata", "UPDATE metadata_check SET checked = now() + interval '1 day'"),
         ("survey", "UPDATE job_family SET interval_s = 20 WHERE name = 'survey'"),
     ],
 )
