@@ -16,13 +16,20 @@ from objstore_core.base import key_files
 from objstore_core.base.config import Config
 from objstore_core.base.errors import BadFormat, ConfigurationError, InvalidArgument
 from objstore_core.base.io import damaged_files
-from objstore_core.base.io.files import replace_durably
+from objstore_core.base.io.files import create_durably, replace_durably
 from objstore_core.base.key_files import Kind
 from objstore_core.base.notices import Notice
 from objstore_site.home import credentials, location, membership
 from objstore_site.home.contents import DRIVE, HOME, KEYS_FILE
 from objstore_site.home.directory import Home
-from objstore_site.keys import arbitration, export_format, exporting, passphrase, wrapping_key
+from objstore_site.keys import (
+    arbitration,
+    durability,
+    export_format,
+    exporting,
+    passphrase,
+    wrapping_key,
+)
 from objstore_site.keys.arbitration import DJANGO_KEY, KINDS, Evidence, no_evidence
 from objstore_site.keys.export_format import DerivedKey
 from objstore_site.system import ahead
@@ -56,6 +63,8 @@ def fetch(config: Config, drives: Sequence[Path], evidence: Evidence = no_eviden
             continue
         try:
             path.resolve().parent.mkdir(mode=0o700, parents=True, exist_ok=True)
+            if path == config.crypto.master_key_file and not path.exists():
+                _mark_fetched(config, drives)
             damaged_files.renew(path, best)
             renewed.append(path)
         except OSError as error:
@@ -91,10 +100,13 @@ def maintain(
         return Notice(error.message, fix, is_critical=True)
     is_on_data_disk = _is_on_data_disk(config, config.crypto.master_key_file, drives)
     was_moved = not is_on_data_disk and _is_on_data_disk(config, config.home, drives)
-    if wanted is False or (was_moved and not wanted):
+    is_unwanted = wanted is False or (was_moved and not wanted)
+    if is_unwanted or (was_moved and _is_secret_on_data_disk(config, drives)):
+        if notice := _keep_last_copies(config, drives, evidence):
+            return notice
+        if not is_unwanted:
+            return _remove(config, drives) or _EXPOSED
         return _remove(config, drives) or _warning(config, drives, "They are not on the drives.")
-    if was_moved and _is_secret_on_data_disk(config, drives):
-        return _remove(config, drives) or _EXPOSED
     is_default = is_on_data_disk and membership.read(config.home) is None
     if not (wanted or is_default or is_enabled(config) or any(map(_read, drives))):
         return _warning(config, drives, "To keep them on the drives, add `--keys-on-drives on`.")
@@ -130,6 +142,28 @@ def update(config: Config, drives: Sequence[Path], evidence: Evidence = no_evide
     if not copies and has_unknown_copy(config, drives):
         return 0  # the remembered key may be the one that is wrong
     return _write(config, drives, known, copies, evidence)
+
+
+def _mark_fetched(config: Config, drives: Sequence[Path]) -> None:
+    file = config.crypto.master_key_file
+    marker = durability.fetch_marker(file)
+    is_in_home = marker.is_relative_to(config.home.resolve())
+    if not (is_in_home or marker.exists() or _is_on_data_disk(config, file, drives)):
+        create_durably(marker, "")
+
+
+def _keep_last_copies(config: Config, drives: Sequence[Path], evidence: Evidence) -> Notice | None:
+    """Keep the copies current if the master key may depend on them. None if they can go."""
+    if not any(map(_read, drives)) or (choice(config, drives) is False and _is_exported(config)):
+        return None
+    if not (doubt := durability.doubt(config.crypto.master_key_file, drives)):
+        return None
+    problem = _wrap(config, drives, evidence, may_remember=True)
+    return Notice(
+        f"The drives still have copies of the master key, because {doubt}. {problem}".strip(),
+        "Put the key on a persistent volume, or run `objstore keys export FILE` and start with"
+        " `--keys-on-drives off`. Then rotate it.",
+    )
 
 
 def _wrap(config: Config, drives: Sequence[Path], evidence: Evidence, *, may_remember: bool) -> str:
@@ -249,20 +283,24 @@ def _is_secret_on_data_disk(config: Config, drives: Sequence[Path]) -> bool:
     return bool(secret) and secret in credentials.read(Home(config.home).credentials).values()
 
 
-def _warning(config: Config, drives: Sequence[Path], cause: str) -> Notice | None:
-    """None if other hosts or an export have the keys, or if the drives share the home's fate."""
+def _is_exported(config: Config) -> bool:
     files = {Kind.MASTER: config.crypto.master_key_file, Kind.NODE: config.nodes.key_file}
     newest = [key_files.read(kind, file).fingerprints[-1] for kind, file in files.items()]
+    return newest == key_files.exported_fingerprints(config.nodes.key_file)
+
+
+def _warning(config: Config, drives: Sequence[Path], cause: str) -> Notice | None:
+    """None if other hosts or an export have the keys, or if the drives share the home's fate."""
     if (
         membership.read(config.home)
-        or newest == key_files.exported_fingerprints(config.nodes.key_file)
+        or _is_exported(config)
         or not key_files.is_writable(config.nodes.key_file)
         or all(drive.is_relative_to(config.home) for drive in drives)
     ):
         return None
     return Notice(
-        f"The keys are only in {files[Kind.MASTER].parent}. If that disk fails, all access keys and"
-        " encrypted objects are lost.",
+        f"The keys are only in {config.crypto.master_key_file.parent}. If that disk fails, all"
+        " access keys and encrypted objects are lost.",
         f"{cause} `objstore keys export FILE` makes a backup.",
     )
 

@@ -11,10 +11,10 @@ from storage_nodes.volumes import block_devices, mounts
 from storage_nodes.volumes.features import Capabilities, capabilities
 from storage_nodes.volumes.scratch import entries
 
-__all__ = ["Capabilities", "Volume", "capabilities", "describe", "entries"]
+__all__ = ["VOLATILE_KINDS", "Capabilities", "Volume", "capabilities", "describe", "entries"]
 
 _LOCAL = frozenset({"ext3", "ext4", "xfs", "btrfs", "zfs", "f2fs", "bcachefs"})
-_VOLATILE = frozenset({"tmpfs", "ramfs", "overlay"})
+VOLATILE_KINDS = frozenset({"tmpfs", "ramfs", "overlay"})
 
 
 @dataclass(frozen=True, kw_only=True)
@@ -36,7 +36,7 @@ class Volume:
     @property
     def is_volatile(self) -> bool:
         """Whether its files end with a reboot or with their container."""
-        return self.kind in _VOLATILE
+        return self.kind in VOLATILE_KINDS
 
     @property
     def syncs_directories(self) -> bool:

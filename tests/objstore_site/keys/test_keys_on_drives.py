@@ -11,6 +11,7 @@ from objstore_core.base.errors import ConfigurationError
 from objstore_core.base.key_files import Kind
 from objstore_site.home.contents import KEYS_FILE
 from objstore_site.keys import export_format, exporting, on_drives, wrapping_key
+from storage_nodes.volumes import mounts
 from tests.support.small_faults import FAULTS, GOLDEN, damage
 from tests.support.stopped_store import PASSWORD, config_of, facts_of, stopped_store
 
@@ -221,3 +222,33 @@ def test_a_new_key_for_django_replaces_the_copies(tmp_path):
     assert not on_drives.fetch(config, drives)
     assert on_drives.update(config, drives) == 3
     assert copies_on(drives[:1])[0]["django.key"] == "after-a-leak"
+
+
+@pytest.mark.parametrize("flag", ["auto", "on", "off"])
+@pytest.mark.parametrize("place", ["tmpfs", "overlay", "missing"])
+def test_the_last_durable_copies_stay_and_follow_a_rotation(tmp_path, monkeypatch, flag, place):
+    config, drives = store_with_copies(tmp_path)
+    file = tmp_path / "secrets" / "master.key"
+    file.parent.mkdir()
+    config.crypto.master_key_file.rename(file)
+    if place == "missing":
+        file.unlink()
+    else:
+        table = [*mounts.table(), mounts.Mount(file.parent, file.parents[-1], kind=place)]
+        monkeypatch.setattr(mounts, "table", lambda: table)
+    given = {"OBJSTORE_CRYPTO_MASTER_KEY_FILE": str(file)}
+    config = config_of(config.home, OBJSTORE_KEYS_ON_DRIVES=flag, **given)
+
+    for _ in range(2):
+        on_drives.fetch(config, drives)
+        assert "still have copies" in str(on_drives.maintain(config, drives))
+    rotated = key_files.read(Kind.MASTER, file).staged().activated().finished(1)
+    file.write_text(rotated.to_text())
+    assert on_drives.update(config, drives) == 3
+    shutil.rmtree(file.parent)
+    on_drives.fetch(config, drives)
+    assert key_files.read(Kind.MASTER, file) == rotated
+
+    exporting.export_keys(config, tmp_path / "export", PASSWORD, overwrite=False)
+    on_drives.maintain(config, drives)
+    assert any(tmp_path.rglob(KEYS_FILE)) == (flag != "off")
