@@ -6,7 +6,9 @@
 from __future__ import annotations
 
 import logging
+from collections.abc import Iterable
 from dataclasses import dataclass
+from datetime import UTC, datetime
 
 from django.db import transaction
 from django.db.models.functions import Now
@@ -106,10 +108,15 @@ def mark_copy(reason: str, generation: int, actor: str = "system") -> None:
 
 
 @transaction.atomic
-def take_ownership(actor: str) -> None:
-    """Become the owner. The record at each place is overwritten at the next contact."""
+def take_ownership(actor: str, places: Iterable[str] = ()) -> None:
+    """Become the owner. The next contact overwrites the record at each known or named place."""
     generation, home = locked().generation + 1, config().home
     StoreInstance.objects.update(copy_reason="", generation=generation, resumed=[])
+    state = OutsidePlace.State
+    named = [OutsidePlace(name=one, generation=generation - 1, state=state.OWNED) for one in places]
+    OutsidePlace.objects.bulk_create(named, ignore_conflicts=True)
+    long_ago = datetime.fromtimestamp(0, UTC)  # so that they are tried again now
+    OutsidePlace.objects.filter(state=state.UNRECORDED).update(checked=long_ago)
     Job.objects.filter(state=READY, last_error__contains=COMMAND).update(
         run_at=Now(), last_error=""
     )

@@ -20,12 +20,13 @@ _STOP_TIMEOUT_S = 3.0
 def take_ownership(command: NounCommand, options: Options) -> Answer:
     """The command fails if a place is down, although the store is the owner from then on."""
     unrecorded = OutsidePlace.objects.filter(state=OutsidePlace.State.UNRECORDED)
-    instance.take_ownership(ACTOR)
-    unrecorded.delete()  # so that they are tried again now
+    places = [place.name for system in outside.systems() for place in outside.places(system)]
+    instance.take_ownership(ACTOR, places)
     results = dict(result for system in outside.systems() for result in outside.renew(system))
     pending = {name: error for name, error in results.items() if error}
-    unfenced = dict(unrecorded.values_list("name", "reason"))
-    fenced = sorted(results.keys() - pending.keys() - unfenced.keys())
+    reached = results.keys() - pending.keys()
+    unfenced = dict(unrecorded.filter(name__in=reached).values_list("name", "reason"))
+    fenced = sorted(reached - unfenced.keys())
     if pending:
         names = ", ".join(pending)
         command.failure = (f"Not yet taken over: {names}. The store keeps trying.", 1)

@@ -86,7 +86,8 @@ class Place(ABC):
         """Check the record now, and bring it up to date. It answers as `require_owner` does."""
         generation = instance.current().generation
         instance.refuse_in_copy()
-        row = OutsidePlace.objects.filter(name=self.name).first() or OutsidePlace(name=self.name)
+        row = OutsidePlace.objects.filter(name=self.name).first()
+        row = row or OutsidePlace(name=self.name, generation=generation)
         is_takeover = row.generation < generation
         if row.state == State.FOREIGN and not is_takeover:
             raise NotOwner(f"{row.reason} {instance.FIX}")

@@ -169,3 +169,14 @@ def test_the_golden_record_is_read_and_written():
 
     assert (record.history.int, record.position, record.rejected) == (7, 812, ("8899aabb",))
     assert record.encode() == text
+
+
+def test_an_earlier_takeover_does_not_cover_a_place_under_a_new_name(place):
+    instance.take_ownership("test")
+    renamed = MemoryPlace("the backup destination /elsewhere")
+    renamed.text = OwnerRecord(history=UUID(int=7), position=1, written_s=0).encode()
+
+    assert_refused(renamed)
+    assert instance.is_copy()
+    instance.take_ownership("test", [renamed.name])
+    assert renamed.renew()
