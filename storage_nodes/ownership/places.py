@@ -95,7 +95,9 @@ class Place(ABC):
         if may_skip and abs(clock.now() - row.checked) < _RETRY_UNRECORDED:
             return True
         try:
-            is_settled = self._take() if is_takeover else self._follow(row, phase, is_changing)
+            if is_takeover and not self._take(is_changing):
+                return True  # the takeover stays pending
+            is_settled = is_takeover or self._follow(row, phase, is_changing)
         except CannotRecord as error:
             _save(row, State.UNRECORDED, f"No owner record can be kept at {self.name}. {error}")
             return True
@@ -104,20 +106,25 @@ class Place(ABC):
             _save(row, State.OWNED, "")
         return is_settled
 
-    def _take(self) -> bool:
-        self.read()  # fails at an empty mount point
+    def _take(self, is_changing: bool) -> bool:
+        """False if a change may go on without the write, as deletes at a full place must."""
+        text = self.read()  # fails at an empty mount point
         statements.rows("SELECT history_current()")
         present, _ = _present()
         assert present is not None
-        self.write(present.encode())
+        try:
+            self.write(present.encode())
+        except StoreError:
+            with suppress(ValueError):
+                if is_changing and (not text or _is_contained(OwnerRecord.decode(text))):
+                    return False
+            raise
         return True
 
     def _follow(self, row: OutsidePlace, phase: Phase, is_changing: bool) -> bool:
         found = self._load(row)
         present, is_journaled = _present()
-        if found and not statements.one(
-            _CONTAINS, found.history, found.position, list(found.rejected)
-        ):
+        if found and not _is_contained(found):
             if present is None or short_id(present.history) not in found.follows:
                 self._give_way(row)
             self._reject(found, present)
@@ -125,11 +132,13 @@ class Place(ABC):
         if present is None or not is_journaled:
             return found is None
         wanted = _successor(found, replace(present, phase=phase))
-        if found is None:
-            self._write_if_possible(wanted)
-        elif (wanted.history, wanted.phase) != (found.history, found.phase):
-            self.write(wanted.encode())
-        elif _is_behind(found, wanted) and (is_changing or self.follows_database):
+        if wanted.phase is Phase.CLAIMED and wanted != found:
+            self.write(wanted.encode())  # an original can object only to a claim that it sees
+        elif (
+            found is None
+            or (wanted.history, wanted.phase) != (found.history, found.phase)
+            or (_is_behind(found, wanted) and (is_changing or self.follows_database))
+        ):
             self._write_if_possible(wanted)
         return wanted.phase is not Phase.CLAIMED
 
@@ -170,6 +179,10 @@ class Place(ABC):
 def is_history_journaled() -> bool:
     """Whether records can name the running history, as they can seconds after a start."""
     return _present()[1]
+
+
+def _is_contained(record: OwnerRecord) -> bool:
+    return bool(statements.one(_CONTAINS, record.history, record.position, list(record.rejected)))
 
 
 def _present() -> tuple[OwnerRecord | None, bool]:

@@ -2,6 +2,8 @@
 
 from __future__ import annotations
 
+import re
+
 from django.core.files.base import ContentFile
 from django.core.files.storage import Storage
 
@@ -22,3 +24,16 @@ def write(storage: Storage, name: str, text: str) -> None:
     if storage.get_available_name(name) != name:  # this backend never overwrites
         storage.delete(name)
     getattr(storage, "save_only_version", storage.save)(name, content)
+
+
+def is_forbidden(error: BaseException | None) -> bool:
+    """Whether a backend's error means a missing permission or write-once storage."""
+    if isinstance(error, OSError):
+        return isinstance(error, PermissionError | FileExistsError)
+    if re.search("quota|cap exceeded", str(error), re.IGNORECASE):  # some send these as 403
+        return False
+    if isinstance(response := getattr(error, "response", None), dict):  # S3
+        status = response.get("ResponseMetadata", {}).get("HTTPStatusCode")
+    else:
+        status = getattr(response, "status_code", None)
+    return status in (403, 405) or (status == 409 and "immutable" in str(error).lower())

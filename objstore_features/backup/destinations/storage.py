@@ -69,6 +69,8 @@ class StorageDestination(Destination):
         try:
             self._call(lambda storage: owner_file.write(storage, self._path(_OWNER), text))
         except BackupError as error:
+            if not owner_file.is_forbidden(error.__cause__):
+                raise
             self.read_owner()  # raises if the destination is down
             raise CannotRecord(error.message) from error
 

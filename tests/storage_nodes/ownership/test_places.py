@@ -1,15 +1,19 @@
 """An owner record lets a store's successors change a place, and stops its snapshots."""
 
+import errno
 from contextlib import contextmanager
 from dataclasses import replace
 from pathlib import Path
+from unittest.mock import Mock
 from uuid import UUID
 
 import pytest
+from botocore.exceptions import ClientError
 from django.db import transaction
 
+from objects.tiers.backends import owner_file
 from objstore_core.base.config import config
-from objstore_core.base.errors import NotOwner, TierUnavailable
+from objstore_core.base.errors import BackupError, NotOwner, TierUnavailable
 from objstore_core.django_helpers import statements
 from objstore_core.jobs import instance
 from objstore_features.backup.destinations.storage import StorageDestination
@@ -180,3 +184,50 @@ def test_an_earlier_takeover_does_not_cover_a_place_under_a_new_name(place):
     assert instance.is_copy()
     instance.take_ownership("test", [renamed.name])
     assert renamed.renew()
+
+
+def test_a_full_place_takes_deletes_after_a_clean_stop(place):
+    place.renew(Phase.STOPPED)
+    restart()
+    place.write = Mock(side_effect=TierUnavailable())
+
+    assert place.require_owner()
+
+
+def test_after_a_crash_a_full_place_needs_the_command_and_a_record_of_this_store(place):
+    restart()
+    place.write = Mock(side_effect=TierUnavailable())
+    with pytest.raises(TierUnavailable):
+        place.require_owner()
+
+    instance.take_ownership("test")
+    assert place.require_owner()
+    with pytest.raises(TierUnavailable):
+        place.renew()
+    place.text = OwnerRecord(history=UUID(int=7), position=1, written_s=0).encode()
+    with pytest.raises(TierUnavailable):
+        place.require_owner()
+
+
+def s3_error(status, code):
+    return ClientError(
+        {"Error": {"Code": code}, "ResponseMetadata": {"HTTPStatusCode": status}}, "PutObject"
+    )
+
+
+@pytest.mark.parametrize("refusal", [PermissionError(), s3_error(403, "AccessDenied")])
+def test_only_a_destination_that_forbids_a_claim_is_used_without(
+    place, tmp_path, monkeypatch, refusal
+):
+    backups = StorageDestination(replace(config().backup, destination=str(tmp_path)), UUID(int=1))
+    backups.prepare()
+    backups.put("one.bak", b"kept")
+    restart()
+    faults = [OSError(errno.ENOSPC, ""), s3_error(503, "SlowDown"), s3_error(403, "QuotaExceeded")]
+    monkeypatch.setattr(owner_file, "write", Mock(side_effect=[*faults, refusal]))
+
+    for _ in faults:
+        with pytest.raises(BackupError):
+            backups.delete("one.bak")
+    assert backups.get("one.bak") == b"kept"
+    assert backups.require_owner()
