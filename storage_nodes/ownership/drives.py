@@ -9,7 +9,7 @@ from pathlib import Path
 
 from django.db import transaction
 
-from objstore_core.django_helpers import statements
+from objstore_core.django_helpers import statements, trail
 from objstore_core.jobs import instance
 from objstore_core.jobs.models import StoreInstance
 from storage_nodes.formats.shard_name import JOURNAL
@@ -24,21 +24,44 @@ _LAST_SEEN_NS = """
 SELECT extract(epoch FROM max(greatest(d.last_seen, n.last_seen))) * 1e9
   FROM drive d JOIN node n ON n.id = d.node_id WHERE d.uuid::text = ANY (%s)
 """
+# The times in a copied database are from before its server started.
+_IS_ANY_LIVE = """
+SELECT EXISTS (
+    SELECT FROM drive d JOIN node n ON n.id = d.node_id,
+           greatest(pg_postmaster_start_time(), now() - interval '30 seconds') AS since
+     WHERE d.uuid::text = ANY (%s::text[]) AND d.state = 'active'
+       AND d.last_seen BETWEEN since AND clock_timestamp()
+       AND n.last_seen BETWEEN since AND clock_timestamp())
+"""
+# Beside the fingerprints: the drives that were copied or new since the store counts as a copy.
+_SUSPECTS = "suspects"
 
 Anchors = dict[str, Fingerprint]
 
 
 def recognize(paths: Mapping[str, Path]) -> None:
-    """Record this host's responsive drives, by UUID. If most are copies, so is the store."""
+    """Record this host's responsive drives, by UUID. If most are copies, so is the store.
+
+    That verdict is withdrawn if as many unchanged drives appear later.
+    """
     present = {drive: found for drive, path in paths.items() if (found := _anchors(path))}
     if not present:
         return
     with transaction.atomic():
         row = instance.locked()
         known = present.keys() & row.drives.keys()
-        copied = sum(_differ(present[drive], row.drives[drive]) for drive in known)
-        if 2 * copied > len(known) or (not known and _are_newer_than_last_run(present)):
-            instance.mark_copy(_COPIED, row.generation)
+        recorded = row.drives.pop(_SUSPECTS, [])
+        suspects = set(recorded if row.copy_reason == _COPIED else [])
+        copied = suspects | {one for one in known if _differ(present[one], row.drives[one])}
+        unchanged = known - copied
+        if len(copied) > len(unchanged) or (not known and _are_newer_than_last_run(present)):
+            others = list(row.drives.keys() - present.keys())
+            if suspects or not statements.one(_IS_ANY_LIVE, others):
+                instance.mark_copy(_COPIED, row.generation)
+                row.drives[_SUSPECTS] = sorted(copied | (present.keys() - known))
+        elif suspects:
+            StoreInstance.objects.update(copy_reason="")
+            trail.tell("system", "ownership.regain", "store")
         StoreInstance.objects.update(drives=row.drives | present)
 
 

@@ -22,6 +22,7 @@ from objstore_site.home.directory import Home
 from objstore_site.home.drives import remembered_drives
 from objstore_site.hosts.consolidation import consolidate
 from objstore_site.preparation.actions import Actions
+from objstore_site.preparation.host import recognize_drives
 from objstore_site.startup import copies
 from objstore_site.startup.facts import Invocation
 from objstore_site.startup.gathering import gather
@@ -234,6 +235,31 @@ def test_repairs_and_upgrades_do_not_make_a_store_a_copy():
         StoreInstance.objects.all().delete()
         prepare("a", "b")
         assert not instance.is_copy()
+
+
+@pytest.mark.parametrize("copied", ["a", "ab"])
+def test_drives_that_are_mounted_later_decide_whether_it_is_a_copy(tmp_path, copied):
+    prepare("a", "b", "c")
+    for name in copied:
+        replace_with_copy(name)
+
+    for _ in range(2):
+        recognize_drives([tmp_path / "a"])
+        assert instance.is_copy()
+    for _ in range(2):
+        recognize_drives([tmp_path / name for name in "abc"])
+        assert instance.is_copy() == (copied == "ab")
+
+
+@pytest.mark.parametrize("silent_s", [0, 600])
+def test_a_copied_drive_may_join_a_store_that_is_serving(tmp_path, silent_s):
+    prepare("a", "b")
+    Node.objects.update(last_seen=Now() - timedelta(seconds=silent_s))
+    replace_with_copy("a")
+
+    recognize_drives([tmp_path / "a"])
+
+    assert instance.is_copy() == bool(silent_s)
 
 
 def test_a_copy_that_shares_nothing_needs_no_command():
