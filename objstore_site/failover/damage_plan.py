@@ -62,5 +62,7 @@ def may_replace(own: Report, primary: Report | None) -> bool:
     """Whether a damaged standby may stop to be cloned. Commits must not depend on it."""
     if not own.damage or primary is None or not primary.is_verified:
         return False
-    streaming = {one.name for one in primary.standbys if one.is_streaming}
-    return bool(primary.roster.anchor) or streaming != {own.profile.name}
+    streaming = {one.name: one for one in primary.standbys if one.is_streaming}
+    if primary.roster.anchor or streaming.pop(own.profile.name, None) is None:
+        return True
+    return any(one.is_synchronous for one in streaming.values())

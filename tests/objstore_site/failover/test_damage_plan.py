@@ -66,6 +66,8 @@ def test_the_least_repair_is_chosen(state, waited_s, has_failed, action, success
         ({}, True),
         ({"streaming": ""}, True),
         ({"streaming": "b"}, False),
+        ({"synchronous": "b"}, False),
+        ({"synchronous": "c"}, True),
         ({"is_verified": False}, False),
         ({"damaged": ""}, False),
     ],
