@@ -9,9 +9,16 @@ from django.core.files.storage import Storage
 
 from storage_nodes.ownership.record import MAX_BYTES
 
+_SPARE = ".next"
+
 
 def read(storage: Storage, name: str) -> str:
-    """Empty if there is no such file."""
+    """Empty if there is no record."""
+    # A write may finish between the first two reads.
+    return _read(storage, name) or _read(storage, name + _SPARE) or _read(storage, name)
+
+
+def _read(storage: Storage, name: str) -> str:
     if not storage.exists(name):
         return ""
     with storage.open(name, "rb") as file:
@@ -20,10 +27,17 @@ def read(storage: Storage, name: str) -> str:
 
 def write(storage: Storage, name: str, text: str) -> None:
     """The file has a fixed length, because some backends overwrite without truncating."""
-    content = ContentFile(text.ljust(MAX_BYTES).encode())
-    if storage.get_available_name(name) != name:  # this backend never overwrites
-        storage.delete(name)
-    getattr(storage, "save_only_version", storage.save)(name, content)
+    content, spare = text.ljust(MAX_BYTES).encode(), name + _SPARE
+    if storage.get_available_name(name) == name:
+        getattr(storage, "save_only_version", storage.save)(name, ContentFile(content))
+        return
+    # This backend never overwrites, so a spare stands in while the file is missing.
+    for file in (spare, name) if _read(storage, name) else (name,):
+        if storage.exists(file):
+            storage.delete(file)
+        storage.save(file, ContentFile(content))
+    if storage.exists(spare):
+        storage.delete(spare)
 
 
 def is_forbidden(error: BaseException | None) -> bool:

@@ -9,6 +9,7 @@ from uuid import UUID
 
 import pytest
 from botocore.exceptions import ClientError
+from django.core.files.storage import InMemoryStorage
 from django.db import transaction
 
 from objects.tiers.backends import owner_file
@@ -231,3 +232,24 @@ def test_only_a_destination_that_forbids_a_claim_is_used_without(
             backups.delete("one.bak")
     assert backups.get("one.bak") == b"kept"
     assert backups.require_owner()
+
+
+@pytest.mark.parametrize(("failing", "left"), [("owner", "second"), ("owner.next", "first")])
+def test_a_record_outlasts_failed_writes_on_a_backend_that_never_overwrites(failing, left):
+    storage = InMemoryStorage()
+    owner_file.write(storage, "owner", "first")
+
+    def save(name, content):
+        if name == failing:
+            raise TimeoutError
+        storage.save(name, content)
+
+    flaky = Mock(spec=storage, wraps=storage, save=save)
+    for _ in range(2):
+        with pytest.raises(TimeoutError):
+            owner_file.write(flaky, "owner", "second")
+        assert owner_file.read(storage, "owner") == left
+    for text in ("third", "fourth"):
+        owner_file.write(storage, "owner", text)
+        assert owner_file.read(storage, "owner") == text
+    assert storage.listdir("")[1] == ["owner"]
