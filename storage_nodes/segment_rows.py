@@ -186,7 +186,7 @@ class SegmentRows:
         return found
 
     async def read_failed(self, located: Located, start: int, stop: int, is_certain: bool) -> bool:
-        """Whether this range of an extent is lost. `is_certain` says that every drive answered."""
+        """Whether this range of an extent is lost. `is_certain` rules out a passing fault."""
         at, drives = located.content_offset, list(located.drives)
         given = (located.segment_id, located.epoch, drives, at + start, at + stop, is_certain)
         return bool((await self._lanes.fetch(MISC, _READ_FAILED, given, writes=True))[0][0])

@@ -21,7 +21,6 @@ from objects.encryption import data_keys
 from objects.engine import reading
 from objects.engine.parts import data_key_of, part_draft, part_row
 from objects.engine.quotas import check_room
-from objects.engine.reading import refuse_incomplete
 from objects.engine.version_bodies import Copied, StoredBytes
 from objects.engine.writing import commit_taken, described, take_stream, take_version
 from objects.ingest.digests import Hashing
@@ -315,7 +314,7 @@ async def _extents(
     if sum(row[4] for row in found) == version.stored_size:
         return found, epochs
     if sum(one.length for one in version.locations) < version.stored_size:
-        await refuse_incomplete(store)
+        await store.lookups.refuse_incomplete()
     # The source was deleted since: its bytes may still be where they were then.
     return _located(version), {one.segment_id: one.epoch for one in version.locations}
 

@@ -8,7 +8,6 @@ from __future__ import annotations
 
 from collections.abc import Sequence
 from operator import attrgetter
-from typing import NoReturn
 
 from buckets.configuration.replication import REPLICA
 from objects.encryption import data_keys, small_objects
@@ -20,11 +19,9 @@ from objects.tiers import remote
 from objects.tiers.stream import VersionStream
 from objects.values.chunks import CHUNK_BYTES, PIECE_BYTES, Decryptor
 from objects.values.envelope import Envelope
-from objstore_core.base.db.pools import MISC
 from objstore_core.base.errors import (
     DataLost,
     DecryptionFailed,
-    InternalError,
     InvalidObjectState,
     NotEnoughShards,
 )
@@ -155,7 +152,7 @@ async def open_stored(store: Store, version: VersionView, part: ByteRange | None
         return Reading(version, start, stop, recent if part is None else recent[start:stop])
     size, locations = stop - start, version.locations
     if locations and sum(map(_LENGTH, locations)) < max(stop, version.size):
-        await refuse_incomplete(store)
+        await store.lookups.refuse_incomplete()
     if size > CHUNK_BYTES and (size > WHOLE or not transfers.try_hold(size)):
         await transfers.admit(_held_bytes(version))
         stream = VersionStream(store, version, start, stop, locations)
@@ -170,12 +167,6 @@ async def open_stored(store: Store, version: VersionView, part: ByteRange | None
     if part is None and is_cached:
         store.recent.keep(version.id, whole)
     return Reading(version, start, stop, whole)
-
-
-async def refuse_incomplete(store: Store) -> NoReturn:
-    """For a version that has lost extent rows. The others would give bytes of the wrong offset."""
-    await store.lanes.fetch(MISC, "SELECT metadata_suspect()", writes=True)
-    raise InternalError("The object's metadata is incomplete. A check of the database is queued.")
 
 
 def _held_bytes(version: VersionView) -> int:

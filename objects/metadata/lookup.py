@@ -11,7 +11,7 @@ from __future__ import annotations
 
 from collections import OrderedDict
 from collections.abc import Awaitable, Callable
-from typing import Any, NamedTuple
+from typing import Any, NamedTuple, NoReturn
 from uuid import UUID
 
 import orjson
@@ -24,6 +24,7 @@ from objects.metadata.long_lists import LongLists, Texts
 from objects.metadata.version_cache import VersionCache
 from objstore_core.base.db.coalesce import Coalescer
 from objstore_core.base.db.pools import LOOKUP, MISC, Lanes, Row
+from objstore_core.base.errors import InternalError
 from objstore_core.base.io import load
 from objstore_core.base.observability import metrics
 from objstore_core.tenants.principal import Caller
@@ -149,7 +150,17 @@ class Lookups:
         """Where the bytes of a version are now; empty when it is gone."""
         self._long.forget(version.id)
         rows = await self._lanes.fetch(MISC, _LOCATIONS, (version.id,))
-        return locations_of(rows[0][0])
+        locations = locations_of(rows[0][0])
+        if locations and sum(one.length for one in locations) < version.stored_size:
+            await self.refuse_incomplete()
+        return locations
+
+    async def refuse_incomplete(self) -> NoReturn:
+        """For a version that has lost extent rows. The others would give shifted bytes."""
+        await self._lanes.fetch(MISC, "SELECT metadata_suspect()", writes=True)
+        raise InternalError(
+            "The object's metadata is incomplete. A check of the database is queued."
+        )
 
     async def drain(self) -> None:
         await self._asked.drain()

@@ -21,7 +21,7 @@ LANGUAGE sql STABLE ROWS 10 SET enable_seqscan = off SET jit = off AS $$
 $$;
 
 -- A read of [start, stop) of a segment's content has failed. Returns whether these bytes are lost.
--- `is_certain` says that every drive answered. The repair job then examines the whole segment.
+-- `is_certain` rules out an outage and an outdated row. The repair job then examines the whole segment.
 CREATE OR REPLACE FUNCTION segment_read_failed(
     the_id uuid, the_epoch integer, the_drives integer[], start bigint, stop bigint, is_certain boolean
 ) RETURNS boolean LANGUAGE plpgsql AS $$
@@ -36,7 +36,7 @@ BEGIN
     ELSIF overlaps_loss(bounds, start, stop - start) THEN
         RETURN true;
     ELSIF is_certain THEN
-        PERFORM segment_seal(the_id, the_epoch, NULL, NULL, NULL);
+        PERFORM segment_seal(the_id, the_epoch, NULL, NULL, NULL) WHERE segment_is_accounted(the_id);
         PERFORM owe('repair', the_id::text, 0, NULL, '{"examine": true}');
     END IF;
     RETURN is_certain;

@@ -4,6 +4,7 @@ from __future__ import annotations
 
 from collections.abc import Sequence
 from functools import partial
+from operator import attrgetter
 from uuid import UUID
 
 from objects.metadata.found import Found, VersionView, locations_of
@@ -20,6 +21,7 @@ from storage_nodes.located import HAS_LOSSES
 from storage_nodes.read.remote import SPAN_BYTES
 from storage_nodes.read.stream import Stream as DriveStream
 
+_LENGTH = attrgetter("length")
 _WHERE = "SELECT tiering ->> 'copy', locate(id) FROM version WHERE id = %s"
 _LOST = "SELECT lost_ranges FROM segment WHERE id = %s AND lost_ranges IS NOT NULL"
 _COPY = "SELECT chunk_bytes, tier_id FROM remote_copy WHERE id = %s"
@@ -129,6 +131,8 @@ class VersionStream:
             return _RemoteStream(self._store, UUID(self._copy), self._at, self._stop)
         if not locations:
             return None
+        if sum(map(_LENGTH, locations)) < self._version.stored_size:
+            return _IncompleteStream(self._store)
         refresh = partial(self._store.lookups.locations, self._version)
         return self._store.segments.stream(locations, self._at, self._stop, refresh)
 
@@ -147,6 +151,19 @@ class VersionStream:
         await self.close()
         self._source = self._open(locations_of(locations))
         return True
+
+
+class _IncompleteStream:
+    """Fails every read of a version that has lost extent rows."""
+
+    def __init__(self, store: Store) -> None:
+        self._store = store
+
+    async def next(self) -> bytes:
+        await self._store.lookups.refuse_incomplete()
+
+    async def close(self) -> None:
+        """It holds nothing."""
 
 
 class _RemoteStream:

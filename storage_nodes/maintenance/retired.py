@@ -80,11 +80,16 @@ def put_off_all_on(drives: Collection[int], after_s: float) -> int:
 
 
 def forget(older_than_s: float, limit: int) -> int:
-    """Delete rows of what has been unlinked by now; how many."""
+    """Delete rows of what has been unlinked by now; how many.
+
+    A segment stays while it links older files to the segment that has their bytes now.
+    """
     gone = statements.rows(
-        "DELETE FROM retired_layout WHERE id IN (SELECT id FROM retired_layout"
+        "DELETE FROM retired_layout WHERE id IN (SELECT id FROM retired_layout r"
         " WHERE trashed_at < trusted_time(statement_timestamp())"
-        " - make_interval(secs => %s) LIMIT %s)"
+        " - make_interval(secs => %s) AND NOT EXISTS ("
+        "   SELECT FROM retired_layout older JOIN segment s ON s.id = older.segment_id"
+        "    WHERE s.state = 'dead' AND s.successor = r.segment_id) LIMIT %s)"
         " RETURNING segment_id",
         older_than_s,
         limit,

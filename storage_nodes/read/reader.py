@@ -32,6 +32,7 @@ from storage_nodes.formats.pack_format import RECORD_HEADER, SegmentRecords, rec
 from storage_nodes.formats.shard_file import HEADER_SIZE
 from storage_nodes.formats.shard_name import ShardName, first_copy
 from storage_nodes.located import Located
+from storage_nodes.policy import policy
 from storage_nodes.read import page_cache
 from storage_nodes.read.damage import SLOW_S, Damage
 from storage_nodes.read.race import Pace
@@ -48,6 +49,8 @@ INLINE_BYTES = 1 << 20
 # Shards that take longer to open than this (or than most do) are decoded around.
 OPEN_HEDGE_S = 0.2
 _SALVAGE_TIMEOUT_S = 20.0
+# Each holds a few megabytes, and a descriptor for every shard.
+_CONCURRENT_SALVAGES = 4
 
 Refresh = Callable[[], Awaitable[Located | None]]
 _ReadKey = tuple[object, int, int, int, int]
@@ -74,6 +77,7 @@ class Reader:
         # Opening asks the node's daemon, reading does not: each has its own idea of slow.
         self._open_pace = Pace(OPEN_HEDGE_S)
         self._cold: dict[_ReadKey, asyncio.Task[bytes]] = {}
+        self._salvages = asyncio.Semaphore(_CONCURRENT_SALVAGES)
 
     async def read(self, located: Located, start: int, stop: int) -> bytes:
         """Bytes [start, stop) of an extent; at most about a megabyte.
@@ -226,15 +230,17 @@ class Reader:
             raise
 
     async def _salvage(self, located: Located, start: int, stop: int) -> tuple[bytes | None, bool]:
-        """The bytes if any checksum still confirms them, and whether every drive answered."""
+        """The bytes if any checksum still confirms them, and whether a failure is certain."""
         from storage_nodes.salvage import content, files  # noqa: PLC0415  only after damage
 
         opened = files.SegmentFiles(
             located.segment_id, located.epoch, located.drives, self.shards.store
         )
-        async with asyncio.timeout(_SALVAGE_TIMEOUT_S), opened:
+        async with asyncio.timeout(_SALVAGE_TIMEOUT_S), self._salvages, opened:
             found = await content.Content(opened, located).extent(located, start, stop)
-        return found, not opened.away
+        # Too few files may mean an outdated row, which repair rules out before it records a loss.
+        needed = policy(located.policy).needed if located.layout == "coded" else 1
+        return found, len(opened.readers) >= needed and not opened.may_be_outage
 
     def _raw_now(self, located: Located, first: int, last: int) -> bytes | None:
         """Coded bytes without a record around them: verified by their shards' block checksums."""

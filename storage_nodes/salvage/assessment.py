@@ -31,6 +31,7 @@ class Assessment:
     raw_lost: list[Span] = field(default_factory=list)
     lacks_index: bool = False
     _is_in_hole: bool = False
+    _lost: list[Span] = field(default_factory=list)
 
     @property
     def holes(self) -> list[Span]:
@@ -41,7 +42,7 @@ class Assessment:
         """Whether these ranges cover everything that is lost."""
         return all(
             (place := bisect_right(bounds, start)) % 2 and stop <= bounds[place]
-            for start, stop in self.holes
+            for start, stop in self._lost
         )
 
     def note(self, start: int, stop: int, *, is_verified: bool) -> None:
@@ -54,6 +55,8 @@ class Assessment:
             self.bounds[-1] = stop
         else:
             self.bounds += [start, stop]
+        if not is_verified:
+            self._lost.append((start, stop))
         self._is_in_hole = not is_verified
 
 

@@ -137,7 +137,11 @@ class Content:
         others = {one: await self.own_block(one, at) for one in self.files.readers if one != index}
         usable = [one for one in others if others[one].is_verified]
         if not only_verified:
-            usable += [one for one in others if one not in usable]
+            # Repair fills a block that it cannot restore, and its checksum, with zeros.
+            usable += sorted(
+                others.keys() - usable,
+                key=lambda one: (others[one].data + others[one].checksum).count(0),
+            )
         if len(usable) < self._needed:
             return None
         have = {one: others[one].data for one in usable[: self._needed]}

@@ -37,7 +37,8 @@ class SegmentFiles:
         self.bad_sectors: dict[int, set[int]] = {}
         self._drives, self._store = drives, store
         self._pieces: dict[tuple[int, int], bytes] = {}
-        self._has_unopened_file = False
+        self._fetched: set[tuple[int, int]] = set()
+        self._unopened: set[int] = set()
 
     async def __aenter__(self) -> Self:
         await asyncio.gather(*(self._open(*one) for one in enumerate(self._drives) if one[1]))
@@ -51,7 +52,7 @@ class SegmentFiles:
     @property
     def are_gone(self) -> bool:
         """Whether it is certain that no drive has any of the files."""
-        return not (self.readers or self.away or self._has_unopened_file)
+        return not (self.readers or self.away or self._unopened)
 
     @property
     def is_complete(self) -> bool:
@@ -61,8 +62,29 @@ class SegmentFiles:
     @property
     def is_drive_failing(self) -> bool:
         """Whether the errors are too many to blame on single sectors."""
-        counts = map(len, self.bad_sectors.values())
-        return self._has_unopened_file or max(counts, default=0) > _MAX_BAD_SECTORS
+        return bool(self.failing)
+
+    @property
+    def failing(self) -> set[int]:
+        """The shards with that many errors."""
+        many = {index for index, bad in self.bad_sectors.items() if len(bad) > _MAX_BAD_SECTORS}
+        return self._unopened | many
+
+    @property
+    def absent(self) -> set[int]:
+        """The shards that are certainly not where the segment's row says."""
+        return set(range(len(self.names))) - self.readers.keys() - self.away - self._unopened
+
+    @property
+    def may_be_outage(self) -> bool:
+        """For a short read, which tries too few sectors to tell whether a drive is failing."""
+        most = max(map(len, self.bad_sectors.values()), default=0)
+        return bool(self.away or self._unopened) or most >= _PIECE // SECTOR
+
+    def has_read(self, index: int, sector: int) -> bool:
+        """Whether the sector at this offset was read without an error."""
+        was_tried = (index, sector - sector % _PIECE) in self._fetched
+        return was_tried and sector not in self.bad_sectors.get(index, ())
 
     async def read(self, index: int, start: int, stop: int) -> bytes:
         """[start, stop) of a file, always in full length."""
@@ -80,13 +102,14 @@ class SegmentFiles:
                     self.away.add(index)  # repair takes it out of the trash
         except (StoreError, OSError, KeyError) as error:
             if _is_media_error(error):
-                self._has_unopened_file = True
+                self._unopened.add(index)
             else:
                 self.away.add(index)
 
     async def _piece(self, index: int, start: int) -> bytes:
         piece = self._pieces.pop((index, start), None) or await self._fetch(index, start, _PIECE)
         self._pieces[index, start] = piece
+        self._fetched.add((index, start))
         if len(self._pieces) > _CACHED_PIECES:
             del self._pieces[next(iter(self._pieces))]
         return piece

@@ -28,6 +28,7 @@ async def best_file(
     """The shard's file, and whether it has verified bytes that the present one lacks.
 
     Raises `NotEnoughShards` if the files give less now than they gave for the assessment.
+    Bad sectors that the assessment had no need to read are added to it.
     """
     if row.layout == "coded":
         header = row.coded_layout(cluster).header(index)
@@ -38,8 +39,12 @@ async def best_file(
     before = found.files
     if before.readers.keys() - files.readers.keys() or (files.away - before.away):
         raise NotEnoughShards("A shard went away while it was read.", segment=row.id)
-    if found.bounds and files.is_drive_failing:
+    if files.failing - before.failing or (found.bounds and files.is_drive_failing):
         raise NotEnoughShards("A drive fails too many reads.", segment=row.id)
+    for shard, sectors in files.bad_sectors.items():
+        if any(before.has_read(shard, sector) for sector in sectors):
+            raise NotEnoughShards("A sector failed that was just readable.", segment=row.id)
+        before.bad_sectors.setdefault(shard, set()).update(sectors)
     image[:HEADER_SIZE] = header.pack()
     return image, is_better or await files.read(index, 0, HEADER_SIZE) != header.pack()
 

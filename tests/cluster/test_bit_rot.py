@@ -124,6 +124,11 @@ def test_with_four_shards_lost_nothing_is_wrong_or_removed_and_one_back_is_enoug
     loss = Loss(rot, rot.segments)
     before = loss.state()
 
+    wait_for(
+        lambda: {ask(store, "GET", path).status for path in rot.bodies} == {500},
+        "the losses to be recorded",
+        tail=store.log_tail,
+    )
     answers = [ask(store, "GET", path) for path in rot.bodies]
     head = ask(store, "HEAD", "/fourth/3")
     wait_for(

@@ -2,9 +2,11 @@
 
 from __future__ import annotations
 
+from objects.maintenance import rewrite
 from objstore_core.base.config import config
 from objstore_core.base.errors import NotEnoughShards
 from objstore_core.django_helpers import statements
+from storage_nodes.maintenance import retired
 from storage_nodes.maintenance.layouts import SegmentRow
 from storage_nodes.maintenance.rebuild import PIECE
 from storage_nodes.salvage import losses, shards
@@ -37,6 +39,10 @@ def for_rewrite(row: SegmentRow, here: Storage) -> Assessment:
         raise NotEnoughShards("A rewrite would keep nothing of the segment.", segment=row.id)
     if found.bounds and losses.has_intact_predecessor(row):
         raise NotEnoughShards("Older files may have the lost bytes.", segment=row.id)
+    former = {drive for drives in retired.shards_of(row).values() for drive in drives}
+    may_return = found.bounds and not former.isdisjoint(here.away())
+    if may_return and not losses.has_lasted(row.id, config().jobs.trash_s):
+        raise NotEnoughShards("A drive that is away may have the lost bytes.", segment=row.id)
     return found
 
 
@@ -55,8 +61,12 @@ def best_file(
 
 def copy_shard(row: SegmentRow, index: int, drive: int, here: Storage) -> bool:
     """Write what is left of a shard to another drive. False if its file may yet give more."""
-    found = examine(row, here)
-    if found is None or not losses.may_replace_files(row.id, found, wait_s=0):
+    found = examine(row, here) if rewrite.is_accounted(row.id) else None
+    if found is None or not losses.may_replace_files(row.id, found, losses.short_wait_s()):
+        return False
+    if index not in found.files.readers and len(found.files.readers) < row.rules.needed:
+        return False  # a file of zeros would count as a shard
+    if found.bounds and losses.has_intact_predecessor(row):
         return False
     image, _ = best_file(row, index, found, here)
     run(shards.publish(found.files.names[index], image, here.stores[drive]))

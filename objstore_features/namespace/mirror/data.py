@@ -81,8 +81,14 @@ async def of_part(store: Store, part: Row) -> StoredBody:
     if length < part["size"]:
         raise NoSuchVersion()
 
+    async def refresh() -> list[Located]:
+        fresh = await locate()
+        if fresh and sum(one.length for one in fresh) < length:
+            await store.lookups.refuse_incomplete()
+        return fresh
+
     async def open_stream() -> Stream:
-        return store.segments.stream(located, 0, length, locate)
+        return store.segments.stream(located, 0, length, refresh)
 
     return StoredBody(length, open_stream)
 

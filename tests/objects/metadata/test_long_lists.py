@@ -9,6 +9,8 @@ import pytest
 
 from objects.metadata import long_lists
 from objects.services.versions import durability
+from objects.tiers.stream import StoredRange
+from objstore_core.base.errors import InternalError
 from objstore_core.base.ranges import ByteRange
 from storage_nodes.located import Located
 from tests.support.namespace import Namespace
@@ -99,3 +101,15 @@ async def test_what_was_deleted_is_gone_at_once(space: Namespace) -> None:
     await space.delete("a")
 
     assert (await space.look("a")).version is None
+
+
+async def test_a_list_that_lacks_an_extent_gives_no_shifted_bytes(space: Namespace) -> None:
+    version_id = await long_object(space, "a")
+    await space.sql("DELETE FROM extent WHERE version_id = %s AND position = 5", version_id)
+    found = await space.look("a")
+    assert found.version is not None
+
+    with pytest.raises(InternalError, match="incomplete"):
+        await StoredRange(space.store, found, 0, 10).read()
+    with pytest.raises(InternalError, match="incomplete"):
+        await space.store.lookups.locations(found.version)

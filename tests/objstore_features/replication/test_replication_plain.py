@@ -352,3 +352,7 @@ def test_a_lost_version_holds_back_no_later_one_and_never_replaces_it(pair, monk
 
     assert pair.there() == [b"again"]
     assert pair.statuses() == ["FAILED", "COMPLETED"]
+
+    Transfer.objects.update(last_error="", attempts=0, retry_at=None)  # as after a rebuild
+    pair.run(3)
+    assert pair.there()[-2:] == [b"lost", b"again"]

@@ -18,6 +18,7 @@ from dataclasses import dataclass, replace
 from typing import Any
 from uuid import UUID
 
+from objects.maintenance import rewrite
 from objstore_core.base import clock
 from objstore_core.base.config import config
 from objstore_core.base.errors import NotEnoughShards, StoreError
@@ -193,13 +194,11 @@ def _restore_around_losses(row: SegmentRow, found: Assessment, here: Storage) ->
     """A shard counts as repaired once all its remaining damage is on record as lost."""
     files, writable = found.files, {drive.id for drive in here.writable()}
     is_hopeless = len(files.readers) < row.rules.needed or files.is_drive_failing
-    # `collect` keeps the files that a segment has replaced only while its shards count as damaged.
-    if is_hopeless or losses.has_intact_predecessor(row):
+    if is_hopeless or losses.has_intact_predecessor(row) or not rewrite.is_accounted(row.id):
         raise NotYet(
             f"{NotEnoughShards.says} See `objstore durability lost`.",
             after_s=salvaging.retry_s(row),
         )
-    may_replace = losses.may_replace_files(row.id, found, config().jobs.trash_s)
     waiting = 0
     for index, own in enumerate(row.drives):
         if index in files.away and not here.is_lost(own):
@@ -210,6 +209,7 @@ def _restore_around_losses(row: SegmentRow, found: Assessment, here: Storage) ->
             layouts.mended(row, index, own)
             continue
         drive = own if own in writable else _targets(row, [index], here).get(index)
+        may_replace = losses.may_replace_files(row.id, found, config().jobs.trash_s)
         if drive is None or (index in files.bad_sectors and not may_replace):
             waiting += 1
             continue

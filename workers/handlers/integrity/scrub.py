@@ -14,6 +14,7 @@ from uuid import UUID
 
 from objects.services.tiers import upkeep
 from objstore_core.base.config import config
+from objstore_core.base.db.damage import DatabaseDamaged
 from objstore_core.base.errors import (
     StoreError,
 )
@@ -25,16 +26,18 @@ from objstore_core.jobs.step import Step
 from storage_nodes.erasure.coded_layout import CodedLayout
 from storage_nodes.erasure.coding import coder
 from storage_nodes.formats.shard_name import ShardName
+from storage_nodes.journal.checking.findings import JournalUnreachable
 from storage_nodes.maintenance import checks, layouts, rebuild
 from storage_nodes.maintenance.layouts import AT_REST, SHARD_BYTES, SegmentRow
 from storage_nodes.maintenance.verify.coded import agree, odd_ones
 from storage_nodes.maintenance.verify.rows import named_records
 from storage_nodes.maintenance.verify.shard import Expected, Verdict
+from workers.handlers.integrity import scrub_metadata
 from workers.helpers import salvaging
 from workers.helpers.adoption import layout_of
 from workers.helpers.storage import Storage, run, storage
 from workers.runtime.context import Context
-from workers.runtime.pacing import RateLimit
+from workers.runtime.pacing import DutyCycle, RateLimit
 from workers.runtime.registry import handles
 
 log = logging.getLogger(__name__)
@@ -42,7 +45,13 @@ log = logging.getLogger(__name__)
 # What the rate limit charges at least for a shard: small ones cost seeks and requests.
 MIN_SHARD_BYTES = 256 << 10
 RECORDS_PER_REQUEST = 50_000
+# Further segments are left to their repair jobs.
+_MAX_UNDECIDED = 200
 
+_AWAITS_COMPARISON = """
+SELECT EXISTS (SELECT FROM segment_shard WHERE segment_id = ANY (%s::uuid[]) AND state = 'missing'
+                  AND (noticed <= (SELECT compared FROM metadata_check)) IS NOT TRUE)
+"""
 _COST = f"""
 SELECT coalesce(sum(greatest({SHARD_BYTES}, {MIN_SHARD_BYTES}) * cardinality(drives)), 0)::bigint
   FROM segment WHERE {AT_REST}
@@ -71,13 +80,32 @@ def scrub(subject: str, cursor: Any, context: Context) -> Iterator[Step]:
     }
     limit = RateLimit(max(settings.scrub_rate, 3 * cursor["cost"] / settings.scrub_period_s))
     for row in layouts.walk(cursor["after"], *selection):
-        _scrub_segment(row, here)
+        undecided = cursor.get("undecided", [])
+        if not _scrub_segment(row, here) and len(undecided) < _MAX_UNDECIDED:
+            cursor = cursor | {"undecided": [*undecided, str(row.id)]}
         done = cursor["done"] + 1
         cursor = cursor | {"after": str(row.id), "done": done}
         step = Step(done=done, total=max(done, cursor["total"]), cursor=cursor)
         yield from limit.after(max(row.shard_bytes, MIN_SHARD_BYTES) * len(row.drives), step)
+    if cursor.get("undecided") and (subject or context.detail.get("full")):
+        for _ in _examine_after_comparison(cursor["undecided"], here, context):
+            yield Step(done=cursor["done"], total=cursor["done"], cursor=cursor)
     if not subject:
         checks.forget_deleted()
+
+
+def _examine_after_comparison(ids: list[str], here: Storage, context: Context) -> Iterator[None]:
+    """Absent files count as lost only after a check of the database, so this makes one."""
+    if statements.one(_AWAITS_COMPARISON, ids):
+        try:
+            scrub_metadata.scrub(DutyCycle(scrub_metadata.SHARE_OF_TIME, context))
+        except (DatabaseDamaged, JournalUnreachable) as error:
+            log.warning("Scrub cannot tell whether data is lost", extra={"why": str(error)})
+            return
+    for row in layouts.segments("id = ANY (%s::uuid[]) AND state <> 'dead'", ids):
+        _examine(row, here)
+        ids.remove(str(row.id))  # from the cursor
+        yield
 
 
 def _include_remote_copies(subject: str, *, full: bool) -> None:
@@ -104,7 +132,8 @@ def _selection(subject: str, *, full: bool) -> tuple[Any, ...]:
     )
 
 
-def _scrub_segment(row: SegmentRow, here: Storage) -> None:
+def _scrub_segment(row: SegmentRow, here: Storage) -> bool:
+    """False if it is undecided whether the segment has lost data."""
     expected = Expected(
         policy=row.policy,
         width=len(row.drives),
@@ -116,11 +145,11 @@ def _scrub_segment(row: SegmentRow, here: Storage) -> None:
     verdicts = run(_verify_all(row, expected, here))
     now = layouts.segment(row.id)
     if now is None or now.state == "dead" or now.epoch != row.epoch:
-        return  # its replacement was verified when it was written
+        return True  # its replacement was verified when it was written
     intact = {index: one for index, one in verdicts.items() if not one.problem}
     is_damaged = any(one.problem and one.problem != "unreachable" for one in verdicts.values())
-    if now.lost_ranges or (is_damaged and len(intact) < row.rules.needed):
-        _examine(now, here)
+    is_suspect = now.lost_ranges or (is_damaged and len(intact) < row.rules.needed)
+    is_decided = not is_suspect or _examine(now, here)
     for index, verdict in verdicts.items():
         # A copy of an open pack may merely be behind. It stays unverified.
         if verdict.problem and row.state != "open" and now.drives[index] == row.drives[index]:
@@ -134,16 +163,18 @@ def _scrub_segment(row: SegmentRow, here: Storage) -> None:
         complete=consistent and answered and row.state != "open",
         inconsistent=not consistent,
     )
+    return is_decided
 
 
-def _examine(row: SegmentRow, here: Storage) -> None:
+def _examine(row: SegmentRow, here: Storage) -> bool:
     """Bring the record of losses up to date before the scrub is reported as done."""
     if (found := salvaging.examine(row, here)) is None:
-        return
+        return False
     if row.state == "open":
         layouts.seal(row.id, row.epoch)  # only a sealed pack can be repaired
     elif row.lost_ranges and not found.bounds:
         enqueue(REPAIR, row.id)
+    return True
 
 
 async def _verify_all(row: SegmentRow, expected: Expected, here: Storage) -> dict[int, Verdict]:

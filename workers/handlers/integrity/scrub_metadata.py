@@ -18,7 +18,7 @@ from workers.runtime.context import Context
 from workers.runtime.pacing import DutyCycle
 from workers.runtime.registry import handles
 
-_SHARE_OF_TIME = 0.25
+SHARE_OF_TIME = 0.25
 _AGAIN_AFTER_S = 120.0
 
 
@@ -26,7 +26,7 @@ _AGAIN_AFTER_S = 120.0
 def scrub_metadata(subject: str, cursor: Any, context: Context) -> Iterator[Step]:
     """One whole check. It cannot resume, because it needs one view of the database."""
     try:
-        scrub(DutyCycle(_SHARE_OF_TIME, context))
+        scrub(DutyCycle(SHARE_OF_TIME, context))
     except JournalUnreachable as error:
         raise NotYet(str(error), after_s=_AGAIN_AFTER_S) from error
     except DatabaseDamaged as error:

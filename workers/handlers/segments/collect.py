@@ -30,6 +30,7 @@ from storage_nodes.formats.shard_name import ShardName
 from storage_nodes.maintenance import garbage, layouts, orphans, retired
 from storage_nodes.maintenance.layouts import SegmentRow
 from storage_nodes.maintenance.retired import RetiredRow
+from storage_nodes.salvage import losses
 from workers.helpers import adoption
 from workers.helpers.storage import Storage, run, storage
 from workers.runtime.context import Context
@@ -117,7 +118,7 @@ def trash_due(here: Storage, context: Context) -> Iterator[str | None]:
             if clock.monotonic() > until:
                 return
             now = layouts.successor(row.segment)
-            if not _is_whole(now, here):
+            if not _is_whole(now, here) or _may_have_lost_bytes(row, now, here):
                 retired.put_off(row, AGAIN_AFTER_S)
             elif now is not None and _would_spread(row, now, here):
                 enqueue(REPAIR, now.id, priority=now.rules.parity)
@@ -165,6 +166,12 @@ def _is_whole(now: SegmentRow | None, here: Storage) -> bool:
     if found < width:
         enqueue(REPAIR, now.id, priority=found - needed)
     return found >= min(width, max(needed + 1, width - 1))
+
+
+def _may_have_lost_bytes(row: RetiredRow, now: SegmentRow | None, here: Storage) -> bool:
+    if now is None or now.state == "dead" or not losses.may_have_lost_bytes(row, now):
+        return False
+    return any(drive and not here.is_removed(drive) for drive in row.drives)
 
 
 def _would_spread(row: RetiredRow, now: SegmentRow, here: Storage) -> bool:

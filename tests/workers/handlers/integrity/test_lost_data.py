@@ -1,5 +1,6 @@
 """Damage beyond a segment's redundancy: what is recorded, what is read, and what jobs do."""
 
+import asyncio
 import errno
 import os
 from contextlib import suppress
@@ -18,10 +19,13 @@ from storage_nodes.cluster import compression
 from storage_nodes.cluster.balance import Move
 from storage_nodes.formats.shard_file import HEADER_SIZE
 from storage_nodes.formats.shard_name import ShardName
-from storage_nodes.maintenance import layouts
+from storage_nodes.maintenance import layouts, retired
+from storage_nodes.salvage import losses
+from storage_nodes.salvage.content import Content
 from tests.support.drives import SealedPack, ask, forget
 from tests.support.job_bench import Bench, place
 from tests.support.work import Claim, perform, rounds_of
+from workers.handlers.integrity import scrub_metadata
 from workers.handlers.integrity.repair import repair
 from workers.handlers.integrity.scrub import scrub
 from workers.handlers.placement import drain
@@ -31,6 +35,7 @@ from workers.handlers.segments.compact import compact, rewrite_damaged
 from workers.handlers.segments.compress import compress
 from workers.handlers.segments.encode import encode
 from workers.handlers.segments.erase import erase
+from workers.helpers import salvaging
 
 pytestmark = pytest.mark.usefixtures("journaled", "at_once")
 SECTOR, BLOCK = 4096, 65_536
@@ -110,11 +115,29 @@ class Damaged(Bench):
 
 
 @pytest.fixture
-def bench(drives):
+def bench(drives, monkeypatch):
+    monkeypatch.setattr(scrub_metadata, "scrub", pass_comparison)
     made = Damaged(drives)
     yield made
     bridge.run(made.segments.close())
     bridge.run(made.lanes.close())
+
+
+def pass_comparison(*_):
+    ask(
+        "INSERT INTO metadata_check (compared) VALUES (clock_timestamp())"
+        " ON CONFLICT (single) DO UPDATE SET compared = excluded.compared RETURNING 1"
+    )
+
+
+def drain_shard(bench):
+    spare = max(bench.drives.everything.keys() - set(bench.row.drives))
+    return move_shard(bench.row, Move(index=0, drive=spare, reason="drain"), bench.drives, Claim())
+
+
+def remove_file(bench, index):
+    row = bench.row
+    del bench.drives.everything[row.drives[index]].shards[ShardName(row.id, row.epoch, index)]
 
 
 def run_repairs():
@@ -150,8 +173,9 @@ def test_jobs_go_on_around_lost_versions_until_those_are_deleted(bench, kind):
     assert 1 <= len(lost) <= (3 if "compressed" in kind else 1)
     assert (recorded(), layouts.known_damage(bench.row)) == (lost, {})
 
-    spare = max(bench.drives.everything.keys() - set(bench.row.drives))
-    assert move_shard(bench.row, Move(index=0, drive=spare, reason="drain"), bench.drives, Claim())
+    drained = bench.row.drives[0]
+    assert drain_shard(bench)
+    bench.drives.remove(drained)
     assert bench.unreadable() == lost
 
     before, deleted = bench.row, list(bench.bodies)[3:5]
@@ -336,3 +360,155 @@ def test_replaced_copies_stay_while_their_successor_has_lost_data(bench):
 
     assert recorded()
     assert bench.drives.file(1, pack.id, 1, 0)
+
+
+def test_absent_files_are_no_loss_until_a_later_comparison_has_passed(bench):
+    bench.fill("rep-1", [20_000])
+    pass_comparison()
+    remove_file(bench, 0)
+
+    with pytest.raises(NotEnoughShards):
+        bench.unreadable()
+    assert salvaging.examine(bench.row, bench.drives) is None
+    assert not recorded()
+    assert Job.objects.filter(family="scrub_metadata").exists()
+
+    pass_comparison()
+    assert not drain_shard(bench)
+    assert recorded() == bench.unreadable() == set(bench.bodies)
+
+
+def test_a_damaged_database_records_no_loss(bench):
+    bench.fill("rep-1", [60_000])
+    bench.spoil()
+    ask("INSERT INTO metadata_check (damage) VALUES ('A row differs.') RETURNING 1")
+    assert salvaging.examine(bench.row, bench.drives) is None
+    assert not recorded()
+
+
+def test_a_sector_that_fails_after_the_assessment_is_not_replaced_by_zeros(bench, monkeypatch):
+    bench.fill("ec-2-2")
+    bench.spoil()
+    found = salvaging.examine(bench.row, bench.drives)
+    fail_reads(monkeypatch, bench.files()[0], 2 * SECTOR, 3 * SECTOR)
+    with pytest.raises(NotEnoughShards, match="just readable"):
+        salvaging.best_file(bench.row, 0, found, bench.drives)
+
+
+def test_a_drain_waits_for_read_errors_to_pass(bench, monkeypatch):
+    bench.fill("rep-1", [60_000])
+    fail_reads(monkeypatch, bench.files()[0], 2 * SECTOR, 3 * SECTOR)
+    with override(jobs={"trash_s": 86_400.0}):
+        assert not drain_shard(bench)
+        ask("UPDATE segment SET lost_since = lost_since - interval '11 minutes' RETURNING 1")
+        assert drain_shard(bench)
+
+
+def test_files_from_several_rewrites_ago_stay_until_the_lost_versions_are_deleted(bench):
+    bench.fill("rep-1", [20_000] * 3)
+    first = bench.row
+    for _ in range(2):
+        assert rewrite_damaged(bench.row, "rep-1", bench.drives, Claim())
+    ask(
+        "UPDATE retired_layout SET trashed_at = 'epoch' WHERE segment_id <> %s RETURNING 1",
+        first.id,
+    )
+    retired.forget(0, 100)
+    bench.spoil()
+    bench.maintain()
+    held = bench.drives.everything[first.drives[0]].shards
+
+    assert losses.has_intact_predecessor(bench.row)
+    assert not drain_shard(bench)
+    layouts.mended(bench.row, 0, bench.row.drives[0])
+    rounds_of(collect, 2)
+    assert ShardName(first.id, first.epoch, 0) in held
+
+    bench.delete(recorded())
+    bench.maintain()
+    ask("UPDATE retired_layout SET not_before = now() RETURNING 1")
+    rounds_of(collect, 2)
+    assert ShardName(first.id, first.epoch, 0) not in held
+
+
+def test_a_shard_that_was_replaced_while_away_is_waited_for_and_kept(bench):
+    bench.fill("ec-2-2")
+    bench.spoil()
+    bench.maintain()
+    row = bench.row
+    bench.drives.miss(row.drives[2])
+    layouts.noticed(row, 2, "missing")
+    run_repairs()
+    assert row.drives[2] not in bench.row.drives
+
+    with override(jobs={"trash_s": 3600.0}):
+        assert not rewrite_damaged(bench.row, row.policy, bench.drives, Claim())
+    bench.drives.bring_back(row.drives[2])
+    rounds_of(collect, 2)
+
+    assert bench.drives.file(row.drives[2], row.id, row.epoch, 2)
+
+
+def test_blocks_that_repair_filled_with_zeros_cost_no_readable_version(bench):
+    bench.fill("ec-4-2", [10_000] * 40)
+    row = bench.row
+    bench.drives.file(row.drives[2], row.id, row.epoch, 2)[HEADER_SIZE + SECTOR] ^= 1
+    for index in (0, 1):
+        remove_file(bench, index)
+    lost = bench.unreadable()
+
+    bench.maintain()
+
+    assert bench.drives.file(row.drives[0], row.id, row.epoch, 0)
+    assert recorded() == bench.unreadable() == lost
+
+
+def test_a_damaged_pack_that_lacks_extent_rows_is_not_copied_or_sealed(bench):
+    bench.fill("rep-3", [20_000] * 3)
+    bench.spoil()
+    ask("UPDATE segment_account SET extents = extents + 1 RETURNING 1")
+    bench.maintain()
+    assert layouts.known_damage(bench.row)
+    assert not drain_shard(bench)
+
+    ask(
+        "UPDATE segment SET state = 'open', owner = 'test', lease_until = now(),"
+        " lost_ranges = NULL RETURNING 1"
+    )
+    assert bench.unreadable()
+    assert bench.row.state == "open"
+
+
+def test_errors_in_every_sector_are_no_loss_until_they_have_lasted(bench, monkeypatch):
+    bench.fill("rep-1")
+    fail_reads(monkeypatch, bench.files()[0], 0, 1 << 30)
+    with override(jobs={"trash_s": 86_400.0}):
+        bench.maintain()
+        assert not recorded()
+        with pytest.raises(NotEnoughShards):
+            bench.unreadable()
+
+        ask("UPDATE segment_shard SET noticed = noticed - interval '11 minutes' RETURNING 1")
+        bench.maintain()
+    assert recorded() == bench.unreadable() == set(bench.bodies)
+
+
+def test_only_a_few_reads_salvage_at_once(bench, monkeypatch):
+    bench.fill("rep-1", [60_000])
+    bench.spoil()
+    located, running, counts = place(next(iter(bench.bodies))), set(), []
+
+    async def extent(self, *_):
+        running.add(self)
+        counts.append(len(running))
+        for _ in range(100):
+            await asyncio.sleep(0)
+        running.remove(self)
+        return b"x"
+
+    async def read_all():
+        await asyncio.gather(*(bench.segments.reader._salvage(located, 0, 1) for _ in range(12)))
+
+    monkeypatch.setattr(Content, "extent", extent)
+    bridge.run(read_all())
+    assert max(counts) == 4
