@@ -40,7 +40,8 @@ CREATE OR REPLACE FUNCTION ledger_fold(most integer) RETURNS bigint LANGUAGE sql
     ), folded AS (
         INSERT INTO segment_account AS a
         SELECT segment_id, sum(extents), sum(checksum), 0 FROM taken GROUP BY 1
-        HAVING EXISTS (SELECT FROM segment WHERE id = segment_id)
+        HAVING EXISTS (SELECT FROM segment_account known WHERE known.segment_id = taken.segment_id)
+            OR EXISTS (SELECT FROM segment WHERE id = taken.segment_id)
             ON CONFLICT (segment_id) DO UPDATE
             SET extents = a.extents + excluded.extents, checksum = a.checksum + excluded.checksum
     )
