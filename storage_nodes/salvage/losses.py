@@ -37,22 +37,20 @@ UPDATE segment SET lost_ranges = nullif(%(bounds)s::bigint[], '{}'),
  WHERE id = %(id)s AND epoch = %(epoch)s AND drives = %(drives)s::integer[] AND state <> 'dead'
    AND coalesce(lost_ranges, '{}') <> %(bounds)s::bigint[]
 """
-# Whether the dead segment `s` was rewritten with all the losses that its successor `live` has.
-_HAD_THE_LOSSES = "s.lost_ranges IS NOT NULL AND s.changed >= live.lost_since"
-_HAS_PREDECESSOR = f"""
+_HAS_PREDECESSOR = """
 WITH RECURSIVE chain (id) AS (
     SELECT %(id)s::uuid
     UNION SELECT s.id FROM segment s JOIN chain ON s.successor = chain.id WHERE s.state = 'dead')
 SELECT EXISTS (
-    SELECT FROM chain JOIN segment s USING (id) JOIN retired_layout r ON r.segment_id = s.id,
-           segment live
-     WHERE live.id = %(id)s AND r.trashed_at IS NULL
-       AND (r.epoch < s.epoch OR s.id <> live.id AND NOT ({_HAD_THE_LOSSES})))
+    SELECT FROM chain JOIN segment s USING (id) JOIN retired_layout r ON r.segment_id = s.id
+     WHERE r.trashed_at IS NULL AND (r.epoch < s.epoch OR s.id <> %(id)s AND s.lost_ranges IS NULL))
 """
-_WAS_SALVAGED = f"""
+# Whether the dead segment `s` was rewritten with all the losses that its successor `live` has.
+_WAS_SALVAGED = """
 SELECT EXISTS (
     SELECT FROM retired_layout r, segment s, segment live
-     WHERE r.id = %s AND live.id = %s AND s.state = 'dead' AND {_HAD_THE_LOSSES}
+     WHERE r.id = %s AND live.id = %s AND s.state = 'dead'
+       AND s.lost_ranges IS NOT NULL AND s.changed >= live.lost_since
        AND (s.id, s.epoch, s.drives) = (r.segment_id, r.epoch, r.drives))
 """
 _MARK = """

@@ -431,6 +431,19 @@ def test_files_from_several_rewrites_ago_stay_until_the_lost_versions_are_delete
     assert ShardName(first.id, first.epoch, 0) not in held
 
 
+def test_files_that_already_had_a_loss_do_not_block_later_rewrites(bench):
+    bench.fill("rep-1", [20_000] * 3)
+    bench.spoil()
+    bench.maintain()
+    lost = recorded()
+
+    for _ in range(3):
+        assert rewrite_damaged(bench.row, "rep-1", bench.drives, Claim())
+
+    assert lost
+    assert recorded() == lost
+
+
 def test_a_shard_that_was_replaced_while_away_is_waited_for_and_kept(bench):
     bench.fill("ec-2-2")
     bench.spoil()
