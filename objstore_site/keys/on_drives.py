@@ -102,7 +102,7 @@ def maintain(
     was_moved = not is_on_data_disk and _is_on_data_disk(config, config.home, drives)
     is_unwanted = wanted is False or (was_moved and not wanted)
     if is_unwanted or (was_moved and _is_secret_on_data_disk(config, drives)):
-        if notice := _keep_last_copies(config, drives, evidence):
+        if notice := _keep_last_copies(config, drives, evidence, was_moved=was_moved):
             return notice
         if not is_unwanted:
             return _remove(config, drives) or _EXPOSED
@@ -152,13 +152,20 @@ def _mark_fetched(config: Config, drives: Sequence[Path]) -> None:
         create_durably(marker, "")
 
 
-def _keep_last_copies(config: Config, drives: Sequence[Path], evidence: Evidence) -> Notice | None:
+def _keep_last_copies(
+    config: Config, drives: Sequence[Path], evidence: Evidence, *, was_moved: bool
+) -> Notice | None:
     """Keep the copies current if the master key may depend on them. None if they can go."""
     if not any(map(_read, drives)) or (choice(config, drives) is False and _is_exported(config)):
         return None
     if not (doubt := durability.doubt(config.crypto.master_key_file, drives)):
         return None
-    problem = _wrap(config, drives, evidence, may_remember=True)
+    files = wrapping_key.all_paths(config)
+    exposed = [one for one in files if was_moved and _is_on_data_disk(config, one, drives)]
+    problem = _wrap(config, drives, evidence, may_remember=files[0] not in exposed)
+    is_derivable = not problem and _secret(config, is_new=True)
+    if is_derivable and (notice := _delete(exposed)):
+        return notice
     return Notice(
         f"The drives still have copies of the master key, because {doubt}. {problem}".strip(),
         "Put the key on a persistent volume, or run `objstore keys export FILE` and start with"

@@ -252,3 +252,20 @@ def test_the_last_durable_copies_stay_and_follow_a_rotation(tmp_path, monkeypatc
     exporting.export_keys(config, tmp_path / "export", PASSWORD, overwrite=False)
     on_drives.maintain(config, drives)
     assert any(tmp_path.rglob(KEYS_FILE)) == (flag != "off")
+
+
+def test_kept_copies_of_a_read_only_key_open_only_with_the_secret(tmp_path, monkeypatch):
+    config, drives = store_with_copies(tmp_path)
+    secrets = tmp_path / "secrets"
+    secrets.mkdir()
+    moved = shutil.move(config.crypto.master_key_file, secrets)
+    table = [*mounts.table(), mounts.Mount(secrets, secrets.parents[-1], kind="tmpfs")]
+    monkeypatch.setattr(mounts, "table", lambda: table)
+    monkeypatch.setattr("os.access", lambda path, _: path != secrets)
+    config = config_of(config.home, OBJSTORE_CRYPTO_MASTER_KEY_FILE=str(moved))
+
+    for _ in range(2):
+        assert "still have copies" in str(on_drives.maintain(config, drives))
+
+    assert not any(config.home.rglob("on-drives.json"))
+    assert copies_on(drives) == [exporting.store_files(config)] * 3
