@@ -8,6 +8,7 @@ from contextlib import closing
 from django.db import connection
 
 from objstore_core.base import clock
+from objstore_core.base.errors import StoreError
 from objstore_core.django_helpers.commands import ACTOR, Answer, NounCommand, Options
 from objstore_core.jobs import instance
 from objstore_core.jobs.models import OutsidePlace
@@ -20,9 +21,15 @@ _STOP_TIMEOUT_S = 3.0
 def take_ownership(command: NounCommand, options: Options) -> Answer:
     """The command fails if a place is down, although the store is the owner from then on."""
     unrecorded = OutsidePlace.objects.filter(state=OutsidePlace.State.UNRECORDED)
-    places = [place.name for system in outside.systems() for place in outside.places(system)]
+    places: list[str] = []
+    results: dict[str, str] = {}
+    for system in (systems := outside.systems()):
+        try:
+            places += [place.name for place in outside.places(system)]
+        except StoreError as error:
+            results[system] = f"{error.message} Correct that, and run this command again."
     instance.take_ownership(ACTOR, places)
-    results = dict(result for system in outside.systems() for result in outside.renew(system))
+    results |= dict(one for name in systems if name not in results for one in outside.renew(name))
     pending = {name: error for name, error in results.items() if error}
     reached = results.keys() - pending.keys()
     unfenced = dict(unrecorded.filter(name__in=reached).values_list("name", "reason"))

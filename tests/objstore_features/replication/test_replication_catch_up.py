@@ -9,7 +9,7 @@ from django.core.management import CommandError, call_command
 from django.db.models import F
 
 from objstore_core.base import clock
-from objstore_core.base.errors import NotOwner
+from objstore_core.base.errors import BackupError, NotOwner
 from objstore_core.django_helpers import statements
 from objstore_core.jobs.models import Job, StoreInstance
 from objstore_core.jobs.step import NotYet
@@ -20,6 +20,7 @@ from tests.support.commands import run_json
 from tests.support.front import error, serving, to_site
 from tests.support.in_process.replicating import DELETES, link, own_remote, run, versions
 from workers.handlers.replicas.replication_catch_up import replication_catch_up
+from workers.helpers import outside
 
 ALLOW = {"Effect": "Allow", "Action": "s3:*", "Resource": "*"}
 NO_LISTING = {"Effect": "Deny", "Action": "s3:ListBucketVersions", "Resource": "*"}
@@ -276,6 +277,22 @@ def test_a_repair_returns_a_deleted_original_only_when_asked_to_undelete(api, s3
 def test_a_time_that_would_compare_nothing_or_everything_is_refused(since):
     with pytest.raises(CommandError, match="expected a past time"):
         call_command("replication", "verify", "--since", since)
+
+
+def test_a_replica_is_taken_over_although_the_backup_settings_are_unreadable(
+    api, s3, front, monkeypatch
+):
+    def unreadable(saved):
+        raise BackupError("The options file is missing.")
+
+    pair = Pair(api, s3, front)
+    monkeypatch.setattr(outside, "uses_drives", lambda saved: False)
+    monkeypatch.setattr(outside, "storage_destination", unreadable)
+
+    with pytest.raises(CommandError, match="Not yet taken over: backups"):
+        call_command("cluster", "take-ownership")
+
+    assert len(s3.get_bucket_tagging(Bucket=pair.target)["TagSet"]) == 1
 
 
 def test_a_bucket_tag_fences_the_former_owner_of_a_replica(api, s3, front):
