@@ -2,6 +2,7 @@
 
 from __future__ import annotations
 
+import errno
 import re
 
 from django.core.files.base import ContentFile
@@ -43,7 +44,7 @@ def write(storage: Storage, name: str, text: str) -> None:
 def is_forbidden(error: BaseException | None) -> bool:
     """Whether a backend's error means a missing permission or write-once storage."""
     if isinstance(error, OSError):
-        return isinstance(error, PermissionError | FileExistsError)
+        return isinstance(error, PermissionError | FileExistsError) or error.errno == errno.EROFS
     if re.search("quota|cap exceeded", str(error), re.IGNORECASE):  # some send these as 403
         return False
     if isinstance(response := getattr(error, "response", None), dict):  # S3

@@ -216,7 +216,9 @@ def s3_error(status, code):
     )
 
 
-@pytest.mark.parametrize("refusal", [PermissionError(), s3_error(403, "AccessDenied")])
+@pytest.mark.parametrize(
+    "refusal", [PermissionError(), OSError(errno.EROFS, ""), s3_error(403, "AccessDenied")]
+)
 def test_only_a_destination_that_forbids_a_claim_is_used_without(
     place, tmp_path, monkeypatch, refusal
 ):
