@@ -57,6 +57,7 @@ def check_contents(store, source):
         assert is_within(kept, now), (path, now)
     # This tests the connection, with the secret that the remote was registered with.
     rest("PATCH", "remotes/self", {"endpoint": store.access.endpoint})
+    store.manage("cluster", "take-ownership")  # an unpacked archive is a copy
     check_objects(store, expected)
     check_access(store, expected["reader"])
     check_replication(store, rest)
