@@ -9,13 +9,14 @@ from objects import blocking
 from objstore_core.base import config as configuration
 from objstore_core.base.io import bridge
 from storage_nodes.journal.rebuild.rebuilding import rebuild
+from storage_nodes.node import keyfile
 from tests.support import session
 from tests.support.drives import MemoryStorage
 from tests.support.front import serving, to_site
 from tests.support.in_process.site import Site
 from tests.support.journals import begin, copy_changes
 from tests.support.namespace import store_in_memory
-from tests.support.rebuilding import register, spill
+from tests.support.rebuilding import CLUSTER, register, spill
 from workers.helpers import storage as worker_storage
 
 
@@ -26,6 +27,7 @@ class Region:
         self.name, self._blocker, self._cleanup, self._directory = name, blocker, cleanup, directory
         self._drives, self._segments, self._rebuilds = MemoryStorage(), None, 0
         self._store_cleanup = cleanup.enter_context(ExitStack())
+        keyfile.create(directory / "node.key", CLUSTER)
         self._url = self._new_database()
         self._open_store()
         with self.entered():
