@@ -1471,9 +1471,10 @@ BEGIN
     IF it.id IS NULL OR it.trashed_at IS NOT NULL OR it.not_before > clock_timestamp() THEN
         RETURN '{}';
     END IF;
-    -- An account without its segment means that the row is lost, and it may name these files.
-    IF EXISTS (SELECT FROM segment_account WHERE segment_id = it.segment_id AND extents > 0)
-       AND NOT EXISTS (SELECT FROM segment WHERE id = it.segment_id) THEN
+    -- An account without its segment means that the row is lost. It may name these files, or their replacement.
+    IF EXISTS (SELECT FROM segment_account a
+                WHERE a.segment_id IN (it.segment_id, (SELECT successor FROM segment WHERE id = it.segment_id))
+                  AND a.extents > 0 AND (SELECT state FROM segment WHERE id = a.segment_id) IS NULL) THEN
         PERFORM metadata_suspect();
         RETURN '{}';
     END IF;
