@@ -19,7 +19,7 @@ from django.utils.crypto import salted_hmac
 from objstore_core.django_helpers import trail
 
 # What Django's filters append to the name of their field.
-_ASKED = ("", "__exact", "__id__exact", "__isnull", "__gte", "__lt")
+_ASKED = ("", "__exact", "__id__exact", "__isnull", "__gte", "__lt", "__isempty")
 # The field of a form that tells what its page showed.
 _SHOWN = "shown"
 
@@ -44,6 +44,7 @@ class StoreAdmin(admin.ModelAdmin):  # type: ignore[type-arg]  # one base for ma
         """Django allows any question about a column, also one that takes PostgreSQL hours."""
         assert request is not None
         filters = [getattr(one, "parameter_name", one) for one in self.get_list_filter(request)]
+        filters = [one[0] if isinstance(one, tuple) else one for one in filters]
         return lookup in [f"{one}{end}" for one in filters for end in _ASKED]
 
     def render_change_form(
