@@ -111,6 +111,9 @@ def test_without_a_good_copy_the_database_gives_a_new_snapshot(source, space):
         copy[200] ^= 1
     with damaged("extent", "DELETE FROM extent"), pytest.raises(DatabaseDamaged):
         scrub()
+    with pytest.raises(DatabaseDamaged):  # only the journal could refute the finding
+        scrub()
+    statements.changed("DELETE FROM metadata_check")
 
     assert scrub().journal_problem
     copy_changes("snapshot")

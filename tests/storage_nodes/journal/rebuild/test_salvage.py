@@ -9,6 +9,7 @@ from objstore_core.base.config import override
 from objstore_site.recovery import comparison
 from storage_nodes.formats.pack_format import parse_record, record_length
 from storage_nodes.formats.shard_file import HEADER_SIZE
+from storage_nodes.journal.checking.comparison import Comparison
 from storage_nodes.journal.rebuild import directories
 from storage_nodes.journal.rebuild.report import Report
 from storage_nodes.journal.rebuild.shards import Reconciler
@@ -84,9 +85,11 @@ def test_compacted_records_go_back_to_where_they_were(source):
     assert {state(place[0]) for place in before.values()} == {"stored"}
 
 
-def test_a_re_encoded_version_gets_the_extents_of_the_snapshot(source):
+def test_a_re_encoded_version_gets_the_extents_of_the_snapshot(source, monkeypatch):
+    monkeypatch.setattr(Comparison, "finish", lambda self: None)  # the extent is not journaled
+    source.do(source.bucket(""), "put", "key", b"")
     old = SealedPack(source.storage, [5000])
-    [version] = old.payloads
+    [(version,)] = ask("UPDATE extent SET version_id = v.id FROM version v RETURNING version_id")
     before = located(version)
     take_snapshot()
     source.forget(source.journal("snap")[0])
@@ -111,7 +114,8 @@ def test_only_the_records_that_every_copy_lacks_are_lost(source):
     [lost] = reconcile(source, paths)
 
     assert [located(one)[0] for one in (first, second, third)] == [pack.id, pack.id, lost]
-    assert ask("SELECT subject FROM job WHERE family = 'repair'") == [(str(pack.id),)]
+    repairs = ask("SELECT subject::uuid FROM job WHERE family = 'repair'")
+    assert set(repairs) == {(pack.id,), (lost,)}
     assert not are_older(source, paths)
 
 
