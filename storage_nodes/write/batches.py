@@ -23,6 +23,7 @@ import psycopg
 
 from objstore_core.base.errors import StoreError
 from objstore_core.base.observability import metrics
+from storage_nodes.formats.pack_format import SegmentRecords, aligned, record_length
 from storage_nodes.located import Stored
 from storage_nodes.policy import Ack
 from storage_nodes.stores.base import Buffer
@@ -50,9 +51,11 @@ CLOSE_S = 5.0
 class _Waiting:
     """A body that waits to be written with others. The answer is None when it has to go alone."""
 
+    version_id: UUID
     pieces: Sequence[Buffer]
     size: int
     answer: asyncio.Future[Stored | None]
+    position: int = 0  # of its record in the shared segment
 
 
 @dataclass(slots=True)
@@ -83,7 +86,7 @@ class Batches:
         """Durable in a pack as `ack` asks for, or on the write quorum of the policy's code."""
         lane = self._lanes.setdefault(policy_name, _Lane())
         if (lane.alone or lane.together) and self._own.can_code(policy_name):
-            stored = await self._gather(policy_name, lane, pieces, size)
+            stored = await self._gather(policy_name, lane, version_id, pieces, size)
             if stored is not None:
                 return stored
         lane.alone += 1
@@ -99,10 +102,10 @@ class Batches:
             await asyncio.wait(set(self._writing), timeout=CLOSE_S)
 
     async def _gather(
-        self, policy_name: str, lane: _Lane, pieces: Sequence[Buffer], size: int
+        self, policy_name: str, lane: _Lane, version_id: UUID, pieces: Sequence[Buffer], size: int
     ) -> Stored | None:
         loop = asyncio.get_running_loop()
-        one = _Waiting(pieces, size, loop.create_future())
+        one = _Waiting(version_id, pieces, size, loop.create_future())
         lane.waiting.append(one)
         lane.size += size
         timer = loop.call_later(PATIENCE_S, _send_alone, [one])
@@ -145,12 +148,16 @@ class Batches:
         return [one for one in batch if not one.answer.done()]
 
     async def _write(self, policy_name: str, lane: _Lane, batch: list[_Waiting]) -> None:
-        size = sum(one.size for one in batch)
+        size = 0
+        for one in batch:
+            one.position = size
+            size += aligned(record_length(one.size))
         writer = SegmentWriter(self._own, policy_name, "strict", size=size)
         is_shared = False
         try:
+            records = SegmentRecords(await writer.segment_id())
             for one in batch:
-                for piece in one.pieces:
+                for piece in _record(one, records):
                     await writer.feed(piece)
             written = await writer.finish()
             # Drives may have gone since, and it was written as copies.
@@ -166,6 +173,16 @@ class Batches:
             self._pump(policy_name, lane)
             if not is_shared:  # last: it waits for drives, and one may hang
                 await writer.abandon()
+
+
+def _record(one: _Waiting, records: SegmentRecords) -> list[Buffer]:
+    """With its own checksums, a body survives damage to a neighbour in the same shard block."""
+    length = record_length(one.size)
+    return [
+        records.header(one.version_id.bytes, one.size, one.position),
+        *one.pieces,
+        records.table(one.pieces, one.position) + bytes(aligned(length) - length),
+    ]
 
 
 def _send_alone(batch: Sequence[_Waiting]) -> None:
@@ -185,19 +202,17 @@ def _share(whole: Stored, batch: Sequence[_Waiting]) -> None:
         if not unsettled:
             whole.settle()
 
-    offset = 0
     for one in batch:
         part = Stored(
             whole.segment_id,
-            offset,
-            None,
+            one.position,
+            one.size,
             one.size,
             whole.epoch,
             "shared",
             whole.copies,
             settled,
         )
-        offset += one.size
         if one.answer.done():  # the request has gone away meanwhile
             part.settle()
         else:

@@ -8,6 +8,7 @@ durable, in the order of the bytes. A body that is abandoned leaves nothing that
 """
 
 import asyncio
+from uuid import UUID
 
 from objstore_core.base.io.malloc import unfilled
 from storage_nodes.located import Stored
@@ -44,6 +45,10 @@ class SegmentWriter:
         self._writing: asyncio.Task[None] | None = None
         self._finishing: asyncio.Task[None] | None = None
         self._stored: list[Stored] = []
+
+    async def segment_id(self) -> UUID:
+        """The segment that gets the next bytes. It is begun if necessary."""
+        return (self._sink or await self._begin()).segment_id
 
     async def feed(self, piece: Buffer) -> None:
         """The next bytes; free again when this returns."""

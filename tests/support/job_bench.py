@@ -41,13 +41,16 @@ class Bench:
         version, writer = new_id(), bridge.run(self.segments.write(policy, "strict"))
         bridge.run(writer.feed(body))
         for position, one in enumerate(bridge.run(writer.finish())):
-            ask("SELECT segments_stored(%s)", [one.segment_id])
-            statements.changed(
-                'INSERT INTO extent (version_id, position, segment_id, "offset", record_size, skip,'
-                " length) VALUES (%s, %s, %s, %s, %s, 0, %s)",
-                *(version, position, one.segment_id, one.offset, one.record_size, one.length),
-            )
+            self.commit(version, position, one)
         return version
+
+    def commit(self, version, position, one):
+        ask("SELECT segments_stored(%s)", [one.segment_id])
+        statements.changed(
+            'INSERT INTO extent (version_id, position, segment_id, "offset", record_size, skip,'
+            " length) VALUES (%s, %s, %s, %s, %s, 0, %s)",
+            *(version, position, one.segment_id, one.offset, one.record_size, one.length),
+        )
 
     def stream(self, version, start, stop):
         async def locate():

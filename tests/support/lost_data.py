@@ -1,8 +1,10 @@
 """A segment that is damaged beyond its redundancy, and the jobs that deal with it."""
 
+import asyncio
 import errno
 import os
 from contextlib import suppress
+from functools import partial
 from random import Random
 
 from objstore_compat.memory_store import MemoryShardReader
@@ -47,6 +49,23 @@ class Damaged(Bench):
         self.bodies = {self.copy(whole, at, 300_000): body[at : at + 300_000] for at in starts}
         forget(whole)
         self.settle(kind)
+
+    def fill_together(self, size):
+        """Concurrent uploads that share a coded segment."""
+        bodies = {new_id(): Random(seed).randbytes(size) for seed in range(16)}
+
+        async def append_all():
+            append = partial(self.segments.append, "ec-2-2", "strict")
+            written = await asyncio.gather(*(append(one, [bodies[one]]) for one in bodies))
+            for one in written:
+                one.settle()
+            return written
+
+        self.bodies = {}
+        for version, one in zip(bodies, bridge.run(append_all()), strict=True):
+            if one.kind == "shared":
+                self.commit(version, 0, one)
+                self.bodies[version] = bodies[version]
 
     def copy(self, version, start, length):
         one = place(version)

@@ -9,6 +9,7 @@ import pytest
 from objstore_core.base import failpoints
 from objstore_core.base.config import NEVER, override
 from objstore_core.base.errors import DriveFenced
+from storage_nodes.formats.pack_format import record_length
 from storage_nodes.located import Stored
 from storage_nodes.write import batches, fanout
 from storage_nodes.write.batches import SMALLEST
@@ -16,6 +17,7 @@ from tests.support.segments import SegmentsBench, located, until
 
 VERSION = UUID(int=9)
 MIB = 1 << 20
+RECORD = record_length(MIB)
 
 
 @pytest.fixture
@@ -54,7 +56,7 @@ async def test_those_that_come_while_one_is_written_share_a_coded_segment(
 
     assert bench.row(first).layout == "replicated", "nobody was there to wait for"
     assert {stored.segment_id for stored in others} == {others[0].segment_id}
-    assert (bench.row(others[0]).layout, bench.row(others[0]).size) == ("coded", 6 * MIB)
+    assert (bench.row(others[0]).layout, bench.row(others[0]).size) == ("coded", 6 * RECORD)
     for number, stored in enumerate(others, start=2):
         content = await bench.segments.read(located(bench.rows, stored), 0, MIB)
         assert content == b"".join(body(number))
@@ -103,11 +105,10 @@ async def test_no_segment_grows_beyond_its_size() -> None:
 
     sizes = [row.size for row in bench.rows.rows.values() if row.layout == "coded"]
     assert sizes
-    assert max(sizes) <= 3 * MIB
+    assert max(sizes) <= 3 * RECORD
     assert (
-        sum(sizes)
-        + sum(stored.length for stored in everyone if bench.row(stored).layout == "replicated")
-        == 20 * MIB
+        sum(sizes) + sum(RECORD for stored in everyone if bench.row(stored).layout == "replicated")
+        == 20 * RECORD
     )
     await bench.close()
 

@@ -1,23 +1,27 @@
 """Which versions can still be read after damage beyond the redundancy."""
 
 import asyncio
+from random import Random
 
 import pytest
 
 from objstore_core.base.io import bridge
+from storage_nodes.erasure.striping import Striping
 from storage_nodes.formats.shard_file import HEADER_SIZE
 from storage_nodes.formats.shard_name import ShardName
 from storage_nodes.maintenance import layouts
 from storage_nodes.salvage.content import Content
 from tests.support.job_bench import place
 from tests.support.lost_data import (
+    BLOCK,
     SECTOR,
     fail_reads,
     recorded,
     remove_file,
 )
-from tests.support.work import perform
+from tests.support.work import Claim, perform
 from workers.handlers.integrity.scrub import scrub
+from workers.handlers.segments.compact import rewrite_damaged
 
 
 @pytest.mark.parametrize(
@@ -98,3 +102,23 @@ def test_only_a_few_reads_salvage_at_once(bench, monkeypatch):
     monkeypatch.setattr(Content, "extent", extent)
     bridge.run(read_all())
     assert max(counts) == 4
+
+
+@pytest.mark.parametrize("absent", [(), (2, 3)])
+def test_uploads_that_were_coded_together_are_lost_one_by_one(bench, absent):
+    bench.fill_together(300_000)
+    neighbour, hit = list(bench.bodies)[:2]
+    row, at = bench.row, place(hit).content_offset
+    assert (at + 100) // BLOCK == (place(neighbour).content_offset + 299_999) // BLOCK
+    [(index, offset, _)] = Striping(row.size, 2, row.cell_size).pieces(at + 100, at + 101)
+    for shard in (index, 2, 3):
+        file = bench.drives.file(row.drives[shard], row.id, row.epoch, shard)
+        file[HEADER_SIZE + offset : HEADER_SIZE + offset + 64] = Random(shard).randbytes(64)
+    for shard in absent:
+        remove_file(bench, shard)
+
+    assert bench.unreadable() == {hit}
+    bench.maintain()
+    assert recorded() == {hit}
+    assert rewrite_damaged(bench.row, "ec-2-2", bench.drives, Claim())
+    assert recorded() == bench.unreadable() == {hit}
