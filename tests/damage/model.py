@@ -14,6 +14,7 @@ DENY = {
     "Resource": "arn:aws:s3:::plain/denied",
 }  # fmt: skip
 SIZES = (*[1500] * 16, *[20_000] * 6, 300_000, 2_200_000)
+BROKEN_OFF = "broken off"  # the damage lies behind bytes that were already sent
 
 
 def code(call, **arguments):
@@ -70,7 +71,7 @@ class Model:
         self.s3.upload_part(**self._upload, PartNumber=1, Body=b"part")
 
     def check(self):
-        """Returns the versions that cannot be read. Anything else that is wrong fails."""
+        """Returns the error of each unreadable version. Anything else that is wrong fails."""
         listed = {
             (bucket, one["Key"], one["VersionId"])
             for bucket in ("plain", "locked")
@@ -87,20 +88,17 @@ class Model:
         self._app.put_object(**probe, Body=b"probe", ServerSideEncryption="AES256")
         assert self._app.get_object(**probe)["Body"].read() == b"probe"
         self._app.delete_object(**probe)
-        return {name for name in self.versions if not self._is_served(*name)}
+        return {name: error for name in self.versions if (error := self._read_error(*name))}
 
-    def _is_served(self, bucket, key, version):
+    def _read_error(self, bucket, key, version):
         try:
             body = self.s3.get_object(Bucket=bucket, Key=key, VersionId=version)["Body"].read()
         except ClientError as error:
-            reason = error.response["Error"]["Code"]
+            return error.response["Error"]["Code"]
         except BotoCoreError:
-            return False  # the damage lies behind bytes that were already sent
-        else:
-            assert body == self.versions[bucket, key, version], f"wrong bytes for {key}"
-            return True
-        assert not reason.startswith(("NoSuch", "SlowDown")), f"{reason} for {key}"
-        return False
+            return BROKEN_OFF
+        assert body == self.versions[bucket, key, version], f"wrong bytes for {key}"
+        return None
 
     def _put_all(self, prefix):
         for number, size in enumerate(SIZES):

@@ -13,7 +13,7 @@ from objstore_core.jobs.catalogue import FAMILIES
 from storage_nodes.erasure.striping import BLOCK
 from storage_nodes.formats.shard_file import HEADER_SIZE
 from tests.damage import faults, kinds
-from tests.damage.model import Model
+from tests.damage.model import BROKEN_OFF, Model
 from tests.support.accident_host import Server
 from tests.support.local_store import wait_for
 
@@ -103,7 +103,7 @@ class Subject:
             self.run_jobs("collect", "compact", "erase", "scrub_metadata", must_finish=False)
             self.store.stop()
         self.start()
-        self.check()
+        self.check(undecided=("ServiceUnavailable", BROKEN_OFF))
         assert self.store.output.count("The index") >= len(together), self.store.output
         self.store.sql(_AGE_SNAPSHOT)
         self.run_jobs(*MAINTENANCE, "reclaim")
@@ -126,9 +126,12 @@ class Subject:
         assert self.store.start(), self.store.output
         assert "objstore is ready" in self.store.output, self.store.output
 
-    def check(self):
-        lost = {key for _, key, _ in self.model.check()}
+    def check(self, undecided=()):
+        """`undecided` has the errors that are allowed until maintenance has confirmed a loss."""
+        errors = self.model.check()
+        lost = {key for _, key, _ in errors}
         assert lost <= self.may_be_lost, f"intact but unreadable: {lost - self.may_be_lost}"
+        assert set(errors.values()) <= {"DataLost", *undecided}, errors
         return lost
 
     def run_jobs(self, *names, must_finish=True):
