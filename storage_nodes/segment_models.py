@@ -60,6 +60,11 @@ class Segment(models.Model):
         help_text="Starts and stops of the content that no drive can supply",
     )
     lost_since = models.DateTimeField(null=True, blank=True)
+    filled_at = models.DateTimeField(
+        null=True,
+        blank=True,
+        help_text="When an absent file was replaced by one that lacks the lost bytes",
+    )
     created = models.DateTimeField(db_default=Now())
     sealed_at = models.DateTimeField(null=True, blank=True)
     successor = models.UUIDField(

@@ -5311,6 +5311,9 @@ ALTER TABLE "segment" ADD COLUMN "lost_ranges" bigint[] NULL;
 ALTER TABLE "segment" ADD COLUMN "lost_since" timestamp with time zone NULL;
 CREATE INDEX "segment_lost" ON "segment" ("id") WHERE "lost_ranges" IS NOT NULL;
 
+-- migration storage_nodes.0023_segment_filled_at
+ALTER TABLE "segment" ADD COLUMN "filled_at" timestamp with time zone NULL;
+
 -- migration tenants.0009_key_names
 ALTER TABLE "access_key" ADD COLUMN "name" text DEFAULT '' NOT NULL;
 CREATE TABLE "access_key_use" ("key_id" text NOT NULL PRIMARY KEY, "at" timestamp with time zone NOT NULL);

@@ -5,6 +5,7 @@ from __future__ import annotations
 from bisect import bisect_right
 from collections.abc import Iterator, Sequence
 from dataclasses import dataclass, field
+from itertools import product
 
 from storage_nodes.erasure.striping import BLOCK
 from storage_nodes.formats.pack_format import RECORD_HEADER, records_of, table_length
@@ -84,6 +85,10 @@ async def _range(content: Content, found: Assessment, start: int, length: int) -
     stop = start + length
     found.space[start:stop], holes = await content.read(start, stop, content.variants[0])
     found.raw_lost += holes
+    for (low, high), variant in product(holes, content.variants[1:]):
+        # Where the data shard gave nothing, most of what the others give may still be right.
+        if found.space.count(0, low, high) == high - low:
+            found.space[low:high], _ = await content.read(low, high, variant)
     for low, high in [*holes, (stop, stop)]:
         if start < low:
             found.raw_intact.append((start, low))

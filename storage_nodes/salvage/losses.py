@@ -64,8 +64,16 @@ SELECT max(noticed) <= (SELECT compared FROM metadata_check WHERE compared <= cl
        extract(epoch FROM clock_timestamp() - max(noticed))::float8
   FROM segment_shard WHERE segment_id = %s AND epoch = %s AND index = ANY (%s)
 """
+_AWAITS_COMPARISON = """
+SELECT EXISTS (SELECT FROM segment_shard WHERE segment_id = ANY (%s::uuid[]) AND state = 'missing'
+                  AND (noticed <= (SELECT compared FROM metadata_check)) IS NOT TRUE)
+"""
 _HAS_LASTED = """
 SELECT lost_since <= trusted_time(clock_timestamp()) - make_interval(secs => %s)
+  FROM segment WHERE id = %s
+"""
+_WAS_FILLED = """
+SELECT filled_at > trusted_time(clock_timestamp()) - make_interval(secs => %s)
   FROM segment WHERE id = %s
 """
 
@@ -100,6 +108,11 @@ def examine(
             extra={"segment": str(row.id)},
         )
     return found
+
+
+def await_comparison(segments: Sequence[UUID | str]) -> bool:
+    """Whether any of them was found to lack a file since the database last matched the journal."""
+    return bool(statements.one(_AWAITS_COMPARISON, list(segments)))
 
 
 def short_wait_s() -> float:
@@ -155,6 +168,14 @@ def has_lasted(segment: UUID, wait_s: float) -> bool:
     return not wait_s or bool(statements.one(_HAS_LASTED, wait_s, segment))
 
 
+def note_filling(segment: UUID) -> None:
+    """Record that a file that lacks lost bytes replaces one that is absent or unreadable.
+
+    The files look complete afterwards, although the original may still come back.
+    """
+    statements.changed("UPDATE segment SET filled_at = now() WHERE id = %s", segment)
+
+
 def may_replace_files(segment: UUID, found: Assessment, wait_s: float) -> bool:
     """Whether the files can give no more than the assessment holds.
 
@@ -164,4 +185,6 @@ def may_replace_files(segment: UUID, found: Assessment, wait_s: float) -> bool:
         return True
     if found.files.away or found.files.is_drive_failing:
         return False
-    return found.files.is_complete or has_lasted(segment, wait_s)
+    if found.files.is_complete and not statements.one(_WAS_FILLED, wait_s, segment):
+        return True
+    return has_lasted(segment, wait_s)

@@ -13,6 +13,7 @@ from storage_nodes.salvage import losses, shards
 from storage_nodes.salvage.assessment import Assessment
 from storage_nodes.salvage.content import Content, Span
 from storage_nodes.salvage.files import SegmentFiles
+from storage_nodes.stores.base import ShardStore
 from workers.helpers.storage import Storage, run
 
 _FIRST_RETRY_S, _LONGEST_RETRY_S = 15.0, 3600.0
@@ -69,8 +70,16 @@ def copy_shard(row: SegmentRow, index: int, drive: int, here: Storage) -> bool:
     if found.bounds and losses.has_intact_predecessor(row):
         return False
     image, _ = best_file(row, index, found, here)
-    run(shards.publish(found.files.names[index], image, here.stores[drive]))
+    publish(found, index, image, here.stores[drive])
     return True
+
+
+def publish(found: Assessment, index: int, image: bytearray, store: ShardStore) -> None:
+    """Write a shard's best file."""
+    files = found.files
+    if found.bounds and (index not in files.readers or index in {*files.away, *files.bad_sectors}):
+        losses.note_filling(files.names[index].segment)
+    run(shards.publish(files.names[index], image, store))
 
 
 async def is_blank(row: SegmentRow, gaps: list[Span], here: Storage) -> bool:

@@ -148,9 +148,7 @@ class Command(NounCommand):
         """The metadata, unless the options narrow the run, and then the data."""
         if options["drive"] or options["segment"] or options["tier"]:
             return self._verify_data(options)
-        # By name: the other commands need none of the workers' modules.
-        checks = import_module("objstore_site.recovery.metadata_verification")
-        metadata = checks.verify(repair=not options["no_repair"])
+        metadata = self._verify_metadata(repair=not options["no_repair"])
         # A damaged database cannot say which files should exist.
         data: Any = {"whole": False} if options["json"] else "The data was not verified."
         if not metadata.damaged:
@@ -159,6 +157,10 @@ class Command(NounCommand):
         if options["json"]:
             return {**data, "whole": not self._verdict, "metadata": asdict(metadata)}
         return "\n".join([*metadata.lines(), data])
+
+    def _verify_metadata(self, *, repair: bool = True) -> Any:
+        # By name: the other commands need none of the workers' modules.
+        return import_module("objstore_site.recovery.metadata_verification").verify(repair=repair)
 
     def _verify_data(self, options: Options) -> Answer:
         """The drives, and then the remote tiers."""
@@ -189,7 +191,8 @@ class Command(NounCommand):
         return "\n".join(remote.lines() + drives)
 
     def _verify_drives(self, options: Options) -> Answer:
-        found = verify_command.run(options, self._write_over if self.stderr.isatty() else None)
+        progress_on = self._write_over if self.stderr.isatty() else None
+        found = verify_command.run(options, progress_on, self._verify_metadata)
         self._verdict = "" if found["whole"] else verify_text.verdict(found)
         lost = found["lost"] = lost_data.counts()
         is_partial = options["drive"] or options["segment"]

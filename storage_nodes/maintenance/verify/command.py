@@ -37,7 +37,11 @@ def arguments(parser: ArgumentParser) -> None:
     )
 
 
-def run(options: Mapping[str, Any], progress_on: Callable[[str], object] | None) -> dict[str, Any]:
+def run(
+    options: Mapping[str, Any],
+    progress_on: Callable[[str], object] | None,
+    check_metadata: Callable[[], object] | None = None,
+) -> dict[str, Any]:
     """Verify, and say what was found; `progress_on` writes to a terminal."""
     wanted = Wanted(
         drive=_drive(options["drive"]),
@@ -47,7 +51,7 @@ def run(options: Mapping[str, Any], progress_on: Callable[[str], object] | None)
     )
     line = None if progress_on is None else text.ProgressLine(progress_on)
     try:
-        with _opened() as there:
+        with _opened(check_metadata) as there:
             return verify(there, wanted, line).document()
     except KeyboardInterrupt:
         then = "; repairs are queued for the problems found" if wanted.repair else ""
@@ -58,13 +62,16 @@ def run(options: Mapping[str, Any], progress_on: Callable[[str], object] | None)
 
 
 @contextmanager
-def _opened() -> Iterator[Cluster]:
+def _opened(check_metadata: Callable[[], object] | None) -> Iterator[Cluster]:
     """The drives of the cluster, each through its node."""
     lanes = Lanes(config().database, lookup=1, commit=1, waiting=1, misc=1, name="verify")
     inventory = bridge.run(_open(lanes))
     try:
         yield Cluster(
-            id=inventory.cluster, store=inventory.store, drives=tuple(sorted(inventory.drives))
+            id=inventory.cluster,
+            store=inventory.store,
+            drives=tuple(sorted(inventory.drives)),
+            check_metadata=check_metadata,
         )
     finally:
         bridge.run(inventory.close())

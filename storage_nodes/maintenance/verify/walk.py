@@ -45,6 +45,8 @@ class Cluster:
     id: UUID
     store: Callable[[int], ShardStore]
     drives: tuple[int, ...]  # those that may hold files
+    # Compares the database with the journal. Absent files count as lost only afterwards.
+    check_metadata: Callable[[], object] | None = None
 
 
 @dataclass(frozen=True, slots=True, kw_only=True)
@@ -114,12 +116,16 @@ def verify(cluster: Cluster, wanted: Wanted, progress: Progress | None = None) -
     total, listed = _segments(wanted, result)
     if progress is not None:
         throttle.watch = lambda now: progress(now, total, result.found.total())
+    undecided: list[UUID] = []
     for row in listed:
-        for finding in _segment(cluster, row, wanted, throttle):
+        for finding in _segment(cluster, row, wanted, throttle, undecided):
             if finding.kind == "unreachable":
                 away.add(finding.drive)
             result.add(finding)
         tally.segments += 1
+        if len(undecided) >= LISTED:
+            _decide(cluster, wanted, undecided)
+    _decide(cluster, wanted, undecided)
     if wanted.segment is None:
         for drive in cluster.drives:
             if wanted.drive in (None, drive):
@@ -165,7 +171,7 @@ def _segments(wanted: Wanted, result: Result) -> tuple[int, Iterator[SegmentRow]
 
 
 def _segment(
-    cluster: Cluster, row: SegmentRow, wanted: Wanted, throttle: Throttle
+    cluster: Cluster, row: SegmentRow, wanted: Wanted, throttle: Throttle, undecided: list[UUID]
 ) -> list[Finding]:
     """What is wrong with one segment, in a layout that is still its own afterwards."""
     now: SegmentRow | None = row
@@ -184,11 +190,28 @@ def _segment(
         if now.is_where(row):
             break
     is_short = len({one.index for one in found}) > row.rules.parity
-    if row.lost_ranges or (is_short and any(one.kind in OWED for one in found)):
-        left = losses.examine(row, cluster.store, lambda drive: drive not in cluster.drives)
-        if left and left.bounds and wanted.repair:
-            layouts.seal(row.id, row.epoch)  # only a sealed pack can be repaired
+    is_suspect = row.lost_ranges or (is_short and any(one.kind in OWED for one in found))
+    if is_suspect and not _record_losses(cluster, row, wanted):
+        undecided.append(row.id)
     return [_owed(row, finding) for finding in found] if wanted.repair else found
+
+
+def _record_losses(cluster: Cluster, row: SegmentRow, wanted: Wanted) -> bool:
+    """False if it is undecided whether the segment has lost data."""
+    left = losses.examine(row, cluster.store, lambda drive: drive not in cluster.drives)
+    if left and left.bounds and wanted.repair:
+        layouts.seal(row.id, row.epoch)  # only a sealed pack can be repaired
+    return left is not None
+
+
+def _decide(cluster: Cluster, wanted: Wanted, undecided: list[UUID]) -> None:
+    """Examine these segments again after a check of the database, and empty the list."""
+    if undecided and wanted.repair and cluster.check_metadata:
+        if losses.await_comparison(undecided):
+            cluster.check_metadata()
+        for row in filter(None, map(rows.segment, undecided)):
+            _record_losses(cluster, row, wanted)
+    undecided.clear()
 
 
 def _read(

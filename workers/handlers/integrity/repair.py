@@ -34,7 +34,6 @@ from storage_nodes.maintenance import copies, layouts, rebuild, returning
 from storage_nodes.maintenance.copies import Copies
 from storage_nodes.maintenance.layouts import SegmentRow
 from storage_nodes.salvage import losses
-from storage_nodes.salvage import shards as salvaged_shards
 from storage_nodes.salvage.assessment import Assessment
 from workers.handlers.segments import compact
 from workers.helpers import salvaging
@@ -74,6 +73,7 @@ class Restored:
 
     indexes: list[int]  # shards that are there now
     others: dict[int, str]  # found bad on the way
+    lacks_records: bool = False  # which verify in no copy
 
 
 class _BeyondRedundancy(NotYet):
@@ -144,6 +144,8 @@ def _restore_broken(
         except NotEnoughShards as why:
             # Nothing was changed; what is lost may come back, with its drive or its node.
             raise _BeyondRedundancy(why.message, after_s=AGAIN_AFTER_S) from why
+        if restored.indexes and restored.lacks_records:
+            losses.note_filling(row.id)
         for index, state in restored.others.items():
             layouts.noticed(row, index, state)
         COPIED.hit()
@@ -213,7 +215,7 @@ def _restore_around_losses(row: SegmentRow, found: Assessment, here: Storage) ->
         if drive is None or (index in files.bad_sectors and not may_replace):
             waiting += 1
             continue
-        run(salvaged_shards.publish(files.names[index], image, here.stores[drive]))
+        salvaging.publish(found, index, image, here.stores[drive])
         _settle(row, index, drive)
         if drive != own:
             raise NotYet(CHANGED, after_s=CHANGED_AFTER_S)
@@ -349,7 +351,8 @@ async def _restore_copies(
         await rebuild.restore_copy(
             shards, space.content, header, stores[drive], is_in_the_way=index in in_the_way
         )
-    return Restored(list(targets), dict.fromkeys(space.damaged - targets.keys(), "corrupt"))
+    others = dict.fromkeys(space.damaged - targets.keys(), "corrupt")
+    return Restored(list(targets), others, lacks_records=bool(space.lost))
 
 
 async def _is_lost_for_good(shards: Copies, index: int, here: Storage) -> bool:

@@ -32,6 +32,7 @@ from storage_nodes.maintenance.layouts import AT_REST, SHARD_BYTES, SegmentRow
 from storage_nodes.maintenance.verify.coded import agree, odd_ones
 from storage_nodes.maintenance.verify.rows import named_records
 from storage_nodes.maintenance.verify.shard import Expected, Verdict
+from storage_nodes.salvage import losses
 from workers.handlers.integrity import scrub_metadata
 from workers.helpers import salvaging
 from workers.helpers.adoption import layout_of
@@ -48,10 +49,6 @@ RECORDS_PER_REQUEST = 50_000
 # Further segments are left to their repair jobs.
 _MAX_UNDECIDED = 200
 
-_AWAITS_COMPARISON = """
-SELECT EXISTS (SELECT FROM segment_shard WHERE segment_id = ANY (%s::uuid[]) AND state = 'missing'
-                  AND (noticed <= (SELECT compared FROM metadata_check)) IS NOT TRUE)
-"""
 _COST = f"""
 SELECT coalesce(sum(greatest({SHARD_BYTES}, {MIN_SHARD_BYTES}) * cardinality(drives)), 0)::bigint
   FROM segment WHERE {AT_REST}
@@ -96,7 +93,7 @@ def scrub(subject: str, cursor: Any, context: Context) -> Iterator[Step]:
 
 def _examine_after_comparison(ids: list[str], here: Storage, context: Context) -> Iterator[None]:
     """Absent files count as lost only after a check of the database, so this makes one."""
-    if statements.one(_AWAITS_COMPARISON, ids):
+    if losses.await_comparison(ids):
         try:
             scrub_metadata.scrub(DutyCycle(scrub_metadata.SHARE_OF_TIME, context))
         except (DatabaseDamaged, JournalUnreachable) as error:

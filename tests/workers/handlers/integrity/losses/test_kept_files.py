@@ -8,7 +8,14 @@ from storage_nodes.formats.shard_name import ShardName
 from storage_nodes.maintenance import layouts, retired
 from storage_nodes.salvage import losses
 from tests.support.drives import ask
-from tests.support.lost_data import SECTOR, drain_shard, fail_reads, recorded, run_repairs
+from tests.support.lost_data import (
+    SECTOR,
+    drain_shard,
+    fail_reads,
+    recorded,
+    remove_file,
+    run_repairs,
+)
 from tests.support.work import Claim, rounds_of
 from workers.handlers.segments.collect import collect
 from workers.handlers.segments.compact import rewrite_damaged
@@ -112,3 +119,39 @@ def test_a_damaged_pack_that_lacks_extent_rows_is_not_copied_or_sealed(bench):
     )
     assert bench.unreadable()
     assert bench.row.state == "open"
+
+
+@pytest.mark.parametrize("kind", ["rep-3", "ec-2-2"])
+@pytest.mark.parametrize("comes_back", [True, False])
+def test_an_absent_file_is_waited_for_after_repair_has_filled_it_in(bench, kind, comes_back):
+    bench.fill(kind, [20_000] * 4)
+    saved = bytes(bench.files()[0])
+    bench.spoil()
+    remove_file(bench, 0)
+    with override(jobs={"trash_s": 3600.0}):
+        layouts.noticed(bench.row, 0, "missing")
+        run_repairs()
+        bench.maintain()
+        assert recorded()
+        assert bench.files()[0]
+
+        assert not rewrite_damaged(bench.row, kind, bench.drives, Claim())
+        if comes_back:
+            bench.files()[0][:] = saved
+        else:
+            ask("UPDATE segment SET lost_since = lost_since - interval '2 hours' RETURNING 1")
+        assert rewrite_damaged(bench.row, kind, bench.drives, Claim())
+    assert len(bench.unreadable()) == (0 if comes_back else 1)
+
+
+def test_a_rewrite_keeps_unverified_bytes_that_only_the_parity_has(bench):
+    bench.fill_raw("raw")
+    beside_damage = next(iter(bench.bodies.values()))[:SECTOR]
+    bench.spoil()
+    remove_file(bench, 0)
+    bench.maintain()
+
+    assert rewrite_damaged(bench.row, "ec-2-2", bench.drives, Claim())
+
+    assert beside_damage in bench.files()[0]
+    assert len(bench.unreadable()) == 1

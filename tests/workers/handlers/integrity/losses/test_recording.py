@@ -8,6 +8,7 @@ from objstore_core.base.config import override
 from objstore_core.base.errors import NotEnoughShards
 from objstore_core.jobs.models import Job
 from storage_nodes.maintenance import layouts
+from storage_nodes.maintenance.verify import walk
 from tests.support.drives import ask
 from tests.support.lost_data import drain_shard, fail_reads, pass_comparison, recorded, remove_file
 from workers.helpers import salvaging
@@ -87,3 +88,20 @@ def test_errors_in_every_sector_are_no_loss_until_they_have_lasted(bench, monkey
         ask("UPDATE segment_shard SET noticed = noticed - interval '11 minutes' RETURNING 1")
         bench.maintain()
     assert recorded() == bench.unreadable() == set(bench.bodies)
+
+
+@pytest.mark.parametrize("passes", [True, False])
+def test_the_first_verification_records_absent_files_if_the_database_passes(bench, passes):
+    bench.fill("rep-1", [20_000])
+    pass_comparison()
+    remove_file(bench, 0)
+    cluster = walk.Cluster(
+        id=bench.drives.cluster,
+        store=bench.drives.everything.__getitem__,
+        drives=bench.row.drives,
+        check_metadata=pass_comparison if passes else lambda: None,
+    )
+
+    assert not walk.verify(cluster, walk.Wanted()).is_whole
+
+    assert recorded() == (set(bench.bodies) if passes else set())
