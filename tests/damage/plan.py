@@ -13,6 +13,8 @@ _GROUPS = {
     "files": ("shard", "journal", "backup", "drive", "keys", "home", "run"),
 }
 PARTS = (*_GROUPS, "pairwise")
+# The release check runs each part in this many slices, of about 25 cells or 15 pairwise ones.
+SLICES = {"tables": 4, "indexes": 2, "server": 3, "files": 3, "pairwise": 4}
 SHAPES = list(product((1, 4), (False, True)))
 # In the pairwise part, these stand for themselves, and any other kind for its group.
 _SINGLED_OUT = ("table:version", "table:extent", "table:access_key", "keys:master.key")
@@ -28,6 +30,14 @@ def cells(part, possible):
             if fault in NAMES[:2] and kind.partition(":")[0] in _GROUPS[part]:
                 found.setdefault((kind, fault), Cell(kind, fault, disks, False, is_compressed))
     return sorted(found.values())
+
+
+def parse_slice(text):
+    """`2/3` selects every third cell, from the second."""
+    number, count = map(int, text.split("/"))
+    if not 1 <= number <= count:
+        raise ValueError(text)
+    return slice(number - 1, None, count)
 
 
 def _pairwise(possible):

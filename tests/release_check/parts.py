@@ -58,11 +58,17 @@ def all_parts() -> list[Part]:
         Part("lint-types-docs", ["make", "lint", "types", "docs"], runs_pytest=False),
         *pytest_parts(),
         *chaos_parts(_chaos_cases()),
-        *(
-            Part(f"damage-{name}", ["make", "damage-sweep", f"ARGS=--part {name}"], False)
-            for name in damage_plan.PARTS
-        ),
+        *damage_parts(),
     ]
+
+
+def damage_parts() -> Iterator[Part]:
+    """Yield the slices of each part of the damage sweep."""
+    for name in damage_plan.PARTS:
+        count = damage_plan.SLICES[name]
+        for number in range(1, count + 1):
+            command = ["make", "damage-sweep", f"ARGS=--part {name} --slice {number}/{count}"]
+            yield Part(f"damage-{name}-{number}", command, runs_pytest=False)
 
 
 def pytest_parts() -> list[Part]:

@@ -6,7 +6,8 @@ from pathlib import PurePosixPath
 import pytest
 
 from tests.chaos.cases import all_cases
-from tests.release_check.parts import CLIENTS, chaos_parts, pytest_parts
+from tests.damage import plan
+from tests.release_check.parts import CLIENTS, chaos_parts, damage_parts, pytest_parts
 from tests.support import suites
 from tests.support.repository import REPOSITORY
 
@@ -83,3 +84,12 @@ def test_each_kind_of_chaos_case_runs_once():
     assert sorted(case.rstrip("-0123456789") for case in chosen) == sorted(
         {case.rstrip("-0123456789") for case in cases}
     )
+
+
+def test_every_cell_of_the_damage_sweep_is_in_exactly_one_part():
+    selected = []
+    for part in damage_parts():
+        _, name, _, share = part.command[-1].split()
+        selected += [(name, cell) for cell in range(50)[plan.parse_slice(share)]]
+
+    assert sorted(selected) == [(name, cell) for name in sorted(plan.PARTS) for cell in range(50)]
