@@ -107,7 +107,7 @@ class Recovery:
         can_run, former = True, None
         try:
             with opened(self._drives) as directories:
-                can_run = last_changes.salvage(self._home.database, directories)
+                can_run = last_changes.salvage(self._home.database, directories, self._say)
             if not history.find(open_all(self._drives)[0]):
                 raise ConfigurationError(refusals.of_damage(damage).message)
             former = database_files.set_aside(self._home, "damaged")

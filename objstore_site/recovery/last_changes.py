@@ -11,7 +11,7 @@ import socket
 import subprocess
 import tempfile
 import threading
-from collections.abc import Iterator, Sequence
+from collections.abc import Callable, Iterator, Sequence
 from contextlib import AbstractContextManager, contextmanager, suppress
 from itertools import chain
 from pathlib import Path
@@ -116,20 +116,25 @@ def complete_journal(connection: Connection, directories: Sequence[Directory]) -
     return True
 
 
-def salvage(data: Path, directories: Sequence[Directory]) -> bool:
+def salvage(
+    data: Path, directories: Sequence[Directory], say: Callable[[str], None] = lambda text: None
+) -> bool:
     """Journal the last changes that a damaged database can still give. Returns whether it runs.
 
     This does not rely on its own record of the journal, which may be what is damaged. Raises
     `ConfigurationError` if it runs, and has changes that a rebuild would lose.
     """
     can_run = False
-    with suppress(_Unusable, psycopg.Error), embedded(data) as connection:
-        can_run = True
-        try:
-            _salvage(connection, directories)
-        except psycopg.Error:
-            connection.execute(_AROUND_DAMAGE)
-            _salvage(connection, directories)
+    try:
+        with embedded(data) as connection:
+            can_run = True
+            try:
+                _salvage(connection, directories)
+            except psycopg.Error:
+                connection.execute(_AROUND_DAMAGE)
+                _salvage(connection, directories)
+    except (_Unusable, psycopg.Error) as error:
+        say(warning(str(error)))
     return can_run
 
 

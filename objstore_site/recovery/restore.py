@@ -11,6 +11,7 @@ from pathlib import Path
 
 from objstore_core.base import clock
 from objstore_core.base.config import config
+from objstore_core.base.db.conninfo import Connection
 from objstore_core.base.errors import BackupError
 from objstore_core.django_helpers.commands import ACTOR
 from objstore_features.backup import catalog, reconcile
@@ -127,14 +128,25 @@ def restore_into(
             make_way=lambda: _keep_old(result),
         ) as connection:
             say("The database is recovered. Comparing it with the journal, drives and tiers.")
-            with procedure.refusing_damage():
-                pages.verify(connection)
-            procedure.migrate(connection)
-            result.recovered = procedure.run(connection, directories, plan, dry_run=dry_run)
-            result.outcome = result.recovered.outcome
-            detail = {"to": time_text(result.restored_to)}
-            connection.execute(_AUDIT, (ACTOR, entry.id, json.dumps(detail)))
+            _reconcile(connection, directories, plan, result, dry_run=dry_run)
     return result
+
+
+def _reconcile(
+    connection: Connection,
+    directories: Sequence[Directory],
+    plan: procedure.Plan,
+    result: Restored,
+    *,
+    dry_run: bool,
+) -> None:
+    with procedure.refusing_damage():
+        pages.verify(connection)
+    procedure.migrate(connection)
+    result.recovered = procedure.run(connection, directories, plan, dry_run=dry_run)
+    result.outcome = result.recovered.outcome
+    detail = {"to": time_text(result.restored_to)}
+    connection.execute(_AUDIT, (ACTOR, result.backup, json.dumps(detail)))
 
 
 def _keep_old(result: Restored) -> None:
