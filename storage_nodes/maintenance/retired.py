@@ -25,6 +25,7 @@ class RetiredRow:
     segment: UUID
     epoch: int
     drives: tuple[int, ...]  # by index; 0: none of its files there
+    is_journaled: bool = True
 
 
 def due(limit: int) -> list[RetiredRow]:
@@ -33,10 +34,12 @@ def due(limit: int) -> list[RetiredRow]:
     most, or drives that are too full for the journal would stay so.
     """
     return [
-        RetiredRow(id=row[0], segment=row[1], epoch=row[2], drives=tuple(row[3]))
+        RetiredRow(
+            id=row[0], segment=row[1], epoch=row[2], drives=tuple(row[3]), is_journaled=row[4]
+        )
         for row in statements.rows(
-            "SELECT id, segment_id, epoch, drives FROM retired_layout"
-            " WHERE trashed_at IS NULL AND not_before <= clock_timestamp()"
+            "SELECT id, segment_id, epoch, drives, since < (SELECT journal_covers())"
+            " FROM retired_layout WHERE trashed_at IS NULL AND not_before <= clock_timestamp()"
             " AND (since < (SELECT journal_covers())"
             "      OR not_before <= clock_timestamp() - interval '1 hour')"
             " ORDER BY not_before, id LIMIT %s",

@@ -118,7 +118,11 @@ def trash_due(here: Storage, context: Context) -> Iterator[str | None]:
             if clock.monotonic() > until:
                 return
             now = layouts.successor(row.segment)
-            if not _is_whole(now, here) or _may_have_lost_bytes(row, now, here):
+            if (
+                _rebuild_needs(row, now)
+                or not _is_whole(now, here)
+                or _may_have_lost_bytes(row, now, here)
+            ):
                 retired.put_off(row, AGAIN_AFTER_S)
             elif now is not None and _would_spread(row, now, here):
                 enqueue(REPAIR, now.id, priority=now.rules.parity)
@@ -153,6 +157,13 @@ def _notice(row: RetiredRow, drives: Sequence[int]) -> None:
     for index, (cleared, live) in enumerate(zip(drives, now.drives, strict=False)):
         if cleared and cleared == live:
             layouts.noticed(now, index, "missing")
+
+
+def _rebuild_needs(row: RetiredRow, now: SegmentRow | None) -> bool:
+    """Whether live bytes have moved from these files to a place that the journal lacks."""
+    if row.is_journaled or now is None or now.state == "dead":
+        return False
+    return now.id != row.segment or now.epoch > row.epoch
 
 
 def _is_whole(now: SegmentRow | None, here: Storage) -> bool:

@@ -52,10 +52,12 @@ def test_nothing_goes_before_the_journal_knows_what_replaced_it(drives):
     perform(encode.encode, pack.id)
     before = drives.files()
     ask("UPDATE journal_state SET xid = '0' RETURNING number")
+    ask("UPDATE retired_layout SET not_before = now() - interval '1 day' RETURNING id")
 
     rounds_of(collect.collect, 3)
     assert drives.files() == before
 
+    ask("UPDATE retired_layout SET not_before = now() RETURNING id")
     ask("UPDATE journal_state SET xid = '9223372036854775807' RETURNING number")
     rounds_of(collect.collect, 3)
     assert len(drives.files()) == 9
