@@ -1,12 +1,14 @@
-"""Tells lost version rows from deleted ones, by the usage that commits have recorded."""
+"""Second sources for jobs that would destroy something because of a missing or outdated row."""
 
 from __future__ import annotations
 
+from collections.abc import Iterable
 from uuid import UUID
 
 from django.db import transaction
 
 from objstore_core.django_helpers import statements
+from objstore_core.jobs.step import NotYet
 
 MESSAGE = "The database has fewer versions than it recorded, so this waits for its check."
 
@@ -17,6 +19,15 @@ SELECT (SELECT count(ctid) FROM version WHERE bucket_id = %(bucket)s) < coalesce
         UNION ALL SELECT versions FROM usage_delta WHERE bucket_id = %(bucket)s) recorded
  WHERE EXISTS (SELECT FROM bucket WHERE id = %(bucket)s)
 """
+_IS_OUTDATED = """
+SELECT versions_are_outdated(%s::uuid[]) OR bool_or(bucket_is_outdated(id))
+  FROM unnest(%s::uuid[]) id
+"""
+_LACKS_UPLOAD_ROWS = """
+SELECT EXISTS (SELECT FROM extent e LEFT JOIN part p ON p.id = e.part_id
+                WHERE e.part_id IS NOT NULL AND p.ctid IS NULL)
+    OR EXISTS (SELECT FROM part p LEFT JOIN upload u ON u.id = p.upload_id WHERE u.ctid IS NULL)
+"""
 
 
 @transaction.atomic
@@ -26,3 +37,20 @@ def detect(bucket_id: UUID) -> bool:
     if is_short := bool(statements.one(_IS_SHORT, bucket=bucket_id)):
         statements.rows("SELECT metadata_suspect()")
     return is_short
+
+
+def require_current(bucket_ids: Iterable[UUID], version_ids: Iterable[object] = ()) -> None:
+    """Raises `NotYet` if their settings, locks or tags are outdated. Use no transaction."""
+    versions = "{" + ",".join(map(str, version_ids)) + "}"
+    _wait_if(statements.one(_IS_OUTDATED, versions, list(bucket_ids)), "has an outdated row")
+
+
+def require_all_uploads() -> None:
+    """Raises `NotYet` if rows of open uploads or their parts are lost. Use no transaction."""
+    _wait_if(statements.one(_LACKS_UPLOAD_ROWS), "lacks rows of open uploads")
+
+
+def _wait_if(is_wrong: bool, finding: str) -> None:
+    if is_wrong:
+        statements.rows("SELECT metadata_suspect()")
+        raise NotYet(f"The database {finding}, so this waits for its check.", after_s=60)

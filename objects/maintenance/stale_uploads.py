@@ -16,6 +16,7 @@ from uuid import UUID
 
 from buckets import directory
 from buckets.configuration.lifecycle import LifecycleConfiguration
+from objects.maintenance import missing_rows
 from objects.values.staged import STAGED_HEADER
 from objstore_core.base.version import CONFLICT
 from objstore_core.django_helpers import statements
@@ -53,6 +54,8 @@ def abort_stale(upload_id: UUID, older_than_s: float, certain_s: float) -> bool:
     """
     if _has_abort_rule(upload_id):
         return False
+    buckets = statements.rows("SELECT bucket_id FROM upload WHERE id = %s", upload_id)
+    missing_rows.require_current(row[0] for row in buckets)
     found = statements.rows(
         "SELECT abort_stale(%s, make_interval(secs => %s), make_interval(secs => %s))",
         upload_id,

@@ -33,7 +33,8 @@ SELECT b.revision, o.revision, b.id, b.name, b.tenant_id, o.account_id, o.canoni
        coalesce(b.quota_bytes, b.quota_objects, o.quota_bytes, o.quota_objects) IS NOT NULL,
        b.rate_limit, o.suspended, {MAPPED}, {RESERVED_FOR_OTHERS.format("b.tenant_id")},
        coalesce(b.quota_bytes, b.quota_objects) IS NOT NULL,
-       describe_manifest_bucket(b.tenant_id, b.container_name)
+       describe_manifest_bucket(b.tenant_id, b.container_name),
+       refuse_outdated('bucket', bucket_is_outdated(b.id))
 FROM bucket b, LATERAL (SELECT * FROM tenant WHERE id = b.tenant_id OFFSET 0) o
 WHERE b.id = (SELECT id FROM bucket_revisions(%s))
 """
@@ -136,7 +137,7 @@ def buckets(lanes: Lanes, room: int) -> Remembered[BucketView]:
             bucket_id, name, tenant_id, account_id, canonical_id, display_name, region, versioning,
             storage_policy, ack, object_lock, created, legacy_acls, drive_group, classes, documents,
             has_quota, rate_limit, suspended, levels, closed_groups, has_own_quota, parent,
-        ) = row[2:]  # fmt: skip
+        ) = row[2:-1]  # fmt: skip
         return row[:2], BucketView(
             id=bucket_id,
             name=name,

@@ -75,7 +75,13 @@ END
 $$;
 
 CREATE OR REPLACE FUNCTION drop_version(the_id uuid) RETURNS void LANGUAGE plpgsql AS $$
+DECLARE
+    known text;
 BEGIN
+    DELETE FROM row_digest WHERE kind = 'version' AND key = the_id::text RETURNING digest INTO known;
+    IF FOUND THEN  -- an older page may hide its lock
+        PERFORM refuse_outdated('version', known <> digest_of('version', v)) FROM version v WHERE id = the_id;
+    END IF;
     DELETE FROM extent WHERE version_id = the_id;
     DELETE FROM version WHERE id = the_id;
 END
@@ -247,7 +253,7 @@ CREATE OR REPLACE FUNCTION remove_version(old version, moment timestamptz) RETUR
 LANGUAGE plpgsql AS $$
 DECLARE
     result commit_outcome := ROW('done', old.id, NULL, NULL, old.is_null, old.is_marker, 0, 0, 0);
-    risen boolean;
+    risen version;
 BEGIN
     IF old.id IS NULL THEN
         PERFORM reach_standby();  -- it may have been deleted here only
@@ -259,10 +265,12 @@ BEGIN
     result.bytes := -old.size;
     result.versions := -1;
     IF old.is_latest THEN
-        UPDATE version SET is_latest = true, superseded_at = NULL
-        WHERE id = (newest_version(old.bucket_id, old.key)).id
-        RETURNING NOT is_marker INTO risen;
-        result.objects := coalesce(risen, false)::integer - (NOT old.is_marker)::integer;
+        SELECT * INTO risen FROM newest_version(old.bucket_id, old.key);
+        IF risen.id IS NOT NULL THEN
+            UPDATE version SET is_latest = true, superseded_at = NULL WHERE id = risen.id;
+            PERFORM record_digest('superseded', risen.id::text, concat(extract(epoch FROM risen.superseded_at)));
+        END IF;
+        result.objects := coalesce(NOT risen.is_marker, false)::integer - (NOT old.is_marker)::integer;
     END IF;
     INSERT INTO change (kind, bucket_id, key, seq, body) VALUES (
         'delete', old.bucket_id, old.key, result.seq,

@@ -43,8 +43,9 @@ def check_pages(facts: Facts, say: Callable[[str], None]) -> Facts:
         for (name,) in connection.execute(_BAD_NEIGHBOURS) if facts.can_replace_database else ():
             raise DatabaseDamaged(f"A page of the server's database {name} fails its checksum.")
         database.report_repairs(connection, repairs)
-        if repairs and facts.home.is_running:
-            connection.execute("SELECT metadata_suspect()")  # writes may have trusted the index
+        if facts.home.is_running and (repairs or signal.exists()):
+            # Writes may have trusted the index, and only the journal reveals an outdated row.
+            connection.execute("SELECT metadata_suspect()")
         signal.unlink(missing_ok=True)
         return facts.with_database(has_intact_pages=is_whole)
     return facts

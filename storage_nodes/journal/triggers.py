@@ -1,6 +1,6 @@
 """Installs the triggers that the registry asks for. Every `manage.py migrate` calls it.
 
-The triggers compare whole rows, so they cover new columns and never block a column's migration.
+The journal's triggers compare whole rows, so they cover new columns and never block a migration.
 """
 
 from __future__ import annotations
@@ -25,6 +25,20 @@ CREATE OR REPLACE TRIGGER revision_update BEFORE UPDATE ON {table}
     FOR EACH ROW WHEN ({changed} OR to_jsonb(OLD) = to_jsonb(NEW))
     EXECUTE FUNCTION raise_revision();
 """
+# The tables of sql/digests.sql. The two large ones get a digest only when these columns change.
+DIGESTED = {
+    **dict.fromkeys((
+        "auth_user", "tenant", "account_user", "access_key", "api_token", "ssh_key",
+        "console_account", "iam_group", "iam_role", "iam_policy", "iam_oidc_provider",
+        "iam_service_account", "identity_source", "identity_account", "second_factor", "kms_key",
+        "bucket", "bucket_document",
+    ), ""),
+    "segment": "epoch, drives, lost_ranges",
+    "version": "lock_mode, lock_until, lock_hold, tags, acl, headers",
+}  # fmt: skip
+# Triggers fire in the order of their names, and `verify_digest` must see the new revision.
+_DIGEST = "CREATE TRIGGER {} ON {} FOR EACH ROW EXECUTE FUNCTION keep_digest()"
+_WITH_DIGESTS = "SELECT tgrelid::regclass::text FROM pg_trigger WHERE tgname = 'verify_digest'"
 _CHANGED = "to_jsonb(OLD) - {0}::text[] <> to_jsonb(NEW) - {0}::text[]"
 _INSTALLED = """
 SELECT obj_description(oid, 'pg_trigger') FROM pg_trigger
@@ -43,6 +57,19 @@ def install(connection: Connection) -> None:
     for table in TABLES:
         if table.kind is not None:
             _install(connection, table)
+    _install_digests(connection)
+
+
+def _install_digests(connection: Connection) -> None:
+    installed = {name for (name,) in connection.execute(_WITH_DIGESTS)}
+    for name, columns in DIGESTED.items():
+        if name in installed:
+            continue
+        if columns:
+            connection.execute(_DIGEST.format(f"verify_digest BEFORE UPDATE OF {columns}", name))
+        else:
+            connection.execute(_DIGEST.format("verify_digest BEFORE UPDATE OR DELETE", name))
+            connection.execute(_DIGEST.format("digest AFTER INSERT", name))
 
 
 def _install(connection: Connection, table: Table) -> None:

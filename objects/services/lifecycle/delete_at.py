@@ -10,6 +10,7 @@ from django.db import transaction
 
 from buckets.models import Bucket
 from buckets.values import BucketView
+from objects.maintenance import missing_rows
 from objects.maintenance.indexes import EXPIRING
 from objects.services import table_guard
 from objects.services.lifecycle.expiry import BATCH_KEYS, COMMIT, PLAN_PROBES
@@ -51,6 +52,7 @@ def expire_page(after: tuple[str, str]) -> tuple[int, tuple[str, str] | None]:
     with request_context.acting_as(replace(context, operation="lifecycle")):
         fields = request_context.current_fields()
     buckets = list({bucket_id for _, _, bucket_id, _ in due})
+    missing_rows.require_current(buckets, (version_id for _, version_id, _, _ in due))
     batch = {
         "decisions": [{"bucket": bucket_id} for bucket_id in buckets],
         "rows": [

@@ -9,6 +9,7 @@ import orjson
 from django.db import transaction
 
 from buckets.values import BucketView
+from objects.maintenance import missing_rows
 from objects.services.lifecycle.actions import Action
 from objects.services.lifecycle.selection import Due, still_due, unguarded
 from objects.services.lifecycle.transitions import move_bodies
@@ -44,6 +45,11 @@ def expire(bucket: BucketView, action: Action, candidates: Sequence[Due]) -> int
     """
     size = 1 if action.kind == "abort_upload" else BATCH_KEYS
     count, candidates = 0, unguarded(bucket, action, candidates)
+    if candidates:
+        # After the selection, so that an outdated row cannot have been selected unnoticed.
+        missing_rows.require_current([bucket.id], (one.id for one in candidates))
+        if action.kind == "abort_upload":
+            missing_rows.require_all_uploads()
     for start in range(0, len(candidates), size):
         expired = _expire_batch(bucket, action, candidates[start : start + size])
         metrics.lifecycle_objects.add((action.kind,), by=len(expired))

@@ -43,4 +43,4 @@ DELETE FROM usage;
 INSERT INTO usage (bucket_id, bytes, objects, versions)
 SELECT bucket_id, sum(size), count(*) FILTER (WHERE is_latest AND NOT is_marker), count(*)
   FROM version GROUP BY bucket_id;
-SELECT ledger_recount();
+SELECT ledger_recount(), reset_digests();

@@ -96,6 +96,7 @@ def check(
         if repair:
             snapshot.settle(writer)
             outcome.repairs += derived.correct_usage(snapshot.view, writer)
+            derived.correct_digests(snapshot.view, writer)
             derived.correct_sequences(writer, snapshot.sequences)
             writer.execute("DELETE FROM ended_session WHERE expires_at < trusted_time(now())")
             writer.execute(_PASSED, {"took_s": time.monotonic() - began})

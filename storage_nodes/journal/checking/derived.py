@@ -11,6 +11,7 @@ from collections.abc import Iterator, Mapping
 from objstore_core.base.db.conninfo import Connection
 from objstore_core.base.db.damage import WrongAnswers
 from storage_nodes.journal.checking.findings import lost_rows
+from storage_nodes.journal.triggers import DIGESTED
 
 _WRONG_ACCOUNTS = """
 SELECT id, sum(extents)::bigint, sum(checksum)::bigint, max(generation) FROM (
@@ -37,6 +38,14 @@ SELECT bucket_id, sum(bytes)::bigint, sum(objects)::bigint, sum(versions)::bigin
 HAVING (sum(bytes), sum(objects), sum(versions)) <> (0, 0, 0)
    AND bucket_id IN (SELECT id FROM bucket)
 """
+# Digests that disagree with their rows, and those of rows that were deleted long ago.
+_WRONG_DIGESTS = """
+SELECT known.kind, known.key, known.changed FROM row_digest known
+  LEFT JOIN {table} r ON {join} WHERE known.kind = '{kind}'
+   AND CASE WHEN r.ctid IS NOT NULL THEN {differs}
+            ELSE known.digest <> '' OR known.changed < now() - interval '30 days' END
+"""
+_FORGET_DIGEST = "DELETE FROM row_digest WHERE (kind, key, changed) = (%s, %s, %s)"
 _WRONG_LATEST = """
 SELECT FROM (SELECT is_latest, row_number() OVER (PARTITION BY bucket_id, key ORDER BY rank) place
                FROM version) ranked
@@ -76,6 +85,22 @@ def correct_ledger(view: Connection, writer: Connection) -> None:
             with writer.transaction():
                 writer.execute("SELECT pg_advisory_xact_lock(hashtext('ledger_fold'))")
                 writer.cursor().executemany(_CORRECT_ACCOUNT, batch)
+
+
+def correct_digests(view: Connection, writer: Connection) -> None:
+    """Forget the digests that are wrong or needless, unless they have changed meanwhile."""
+    for (kind,) in view.execute("SELECT DISTINCT kind FROM row_digest").fetchall():
+        table, differs = kind, f"known.digest <> digest_of('{kind}', r)"
+        if kind == "superseded":
+            table, differs = "version", "known.digest = extract(epoch FROM r.superseded_at)::text"
+        is_large = bool(DIGESTED[table])
+        join = "r.id = known.key::uuid" if is_large else f"digest_key('{kind}', r) = known.key"
+        query = _WRONG_DIGESTS.format(table=table, join=join, kind=kind, differs=differs)
+        with view.cursor(name="digests") as cursor:
+            cursor.execute(query)
+            while batch := cursor.fetchmany(1000):
+                writer.cursor().executemany(_FORGET_DIGEST, batch)
+    writer.execute("SELECT digest_documents()")
 
 
 def correct_usage(view: Connection, writer: Connection) -> Iterator[str]:

@@ -19,7 +19,7 @@ import psycopg
 from objstore_core.base.db.conninfo import Connection
 from objstore_core.base.db.damage import DatabaseDamaged, is_suspicious
 from storage_nodes.journal.checking import commit_log, extensions
-from storage_nodes.journal.checking.findings import lost_rows
+from storage_nodes.journal.checking.findings import ANSWERING, lost_rows
 
 Result = TypeVar("Result")
 
@@ -31,7 +31,7 @@ _CONCURRENTLY_FROM_BYTES = 64 << 20
 # Emptying one of these loses only statistics, or what a job works out again.
 _DISPOSABLE = (
     "job_done", "traffic_sample", "capacity_sample", "failed_request", "access_key_use",
-    "segment_check", "quota_bound",
+    "segment_check", "quota_bound", "row_digest",
 )  # fmt: skip
 # amcheck knows only B-trees. This GIN index says whether a drive still holds data.
 _DISAGREEMENTS = {
@@ -155,7 +155,10 @@ class _Checker:
         lacks_index = any(table.is_catalog and not table.indexes for table in tables)
         if lacks_index or (self._tools.reads_pages and not names >= {"pg_class", "pg_index"}):
             raise DatabaseDamaged("Rows of PostgreSQL's catalog are missing.")
-        return tables
+        # The first finding ends the check, and must not hide one that stops requests.
+        return sorted(
+            tables, key=lambda one: (not one.is_catalog, one.root not in ANSWERING, one.size_bytes)
+        )
 
     def check(self, table: _Table) -> None:
         try:

@@ -36,12 +36,14 @@ from workers.runtime.pacing import RateLimit
 from workers.runtime.registry import handles
 
 RETRY_S = 5.0
-# The drain relies on an index. This reads the table, and asks the ledger for rows that it lacks.
+# The drain relies on an index. This reads the table, and looks for lost and outdated rows.
 _HAS_UNSEEN_SEGMENTS = """
 SELECT EXISTS (SELECT FROM segment WHERE state <> 'dead' AND %s = ANY (drives))
     OR EXISTS (SELECT FROM segment_account a LEFT JOIN segment s ON s.id = a.segment_id
                 WHERE CASE WHEN s.ctid IS NULL
                       THEN EXISTS (SELECT FROM extent WHERE segment_id = a.segment_id) END)
+    OR EXISTS (SELECT FROM row_digest known JOIN segment s ON s.id::text = known.key
+                WHERE known.kind = 'segment' AND known.digest <> digest_of('segment', s))
 """
 
 

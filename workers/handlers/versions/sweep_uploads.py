@@ -13,7 +13,7 @@ from collections.abc import Iterator
 from typing import Any
 from uuid import UUID
 
-from objects.maintenance import stale_uploads
+from objects.maintenance import missing_rows, stale_uploads
 from objstore_core.base.config import config
 from objstore_core.base.failpoints import declare
 from objstore_core.django_helpers import statements
@@ -37,6 +37,7 @@ def sweep_uploads(subject: str, cursor: Any, context: Context) -> Iterator[Step]
     certain_s = queries.interval_s(SWEEP_UPLOADS) or 0
     aborted, after = cursor or [0, str(UUID(int=0))]
     while found := stale_uploads.stale_uploads(ttl_s, UUID(after), BATCH):
+        missing_rows.require_all_uploads()
         for upload_id in found:
             FOUND.hit()
             aborted += stale_uploads.abort_stale(upload_id, ttl_s, certain_s)

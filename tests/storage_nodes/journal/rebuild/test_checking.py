@@ -3,6 +3,7 @@
 from contextlib import contextmanager
 
 import pytest
+from psycopg.errors import DataCorrupted
 
 from objects.maintenance import missing_rows, rewrite
 from objects.services.versions.rename import rename
@@ -17,6 +18,7 @@ from storage_nodes.journal.checking import comparison, pages, scratch
 from storage_nodes.models import Drive
 from tests.support.journals import copy_changes
 from tests.support.namespace import acting
+from tests.support.older_pages import lost_writes, silently
 from tests.support.rebuilding import take_snapshot
 from workers.handlers.integrity.scrub_metadata import scrub
 
@@ -26,18 +28,11 @@ def without_pages(monkeypatch):
     monkeypatch.setattr(pages, "verify", lambda *_, **__: [])
 
 
-def silently(statement):
-    """Change rows as damage does, without any trigger."""
-    statements.changed(
-        f"SET session_replication_role = replica; {statement}; RESET session_replication_role"
-    )
-
-
 @contextmanager
 def damaged(table, statement):
-    silently(f"CREATE TEMP TABLE intact AS TABLE {table}; {statement}")
-    yield
-    silently(f"DELETE FROM {table}; INSERT INTO {table} TABLE intact; DROP TABLE intact")
+    with lost_writes(table):
+        silently(statement)
+        yield
 
 
 @pytest.fixture
@@ -200,3 +195,17 @@ def test_the_usage_reveals_a_lost_version(space):
 
     assert missing_rows.detect(bucket_id)
     assert statements.one("SELECT count(*) FROM job WHERE family = 'scrub_metadata'") == 1
+
+
+def test_outdated_digests_are_forgotten_and_right_ones_are_kept(source, space):
+    statements.changed("UPDATE access_key SET enabled = true; UPDATE segment SET epoch = epoch + 1")
+    with lost_writes("row_digest"):
+        statements.changed("UPDATE bucket SET name = name")
+    with pytest.raises(DataCorrupted):
+        source.do(space, "get", "a")
+
+    scrub()
+
+    source.do(space, "get", "a")
+    kinds = {kind for (kind,) in statements.rows("SELECT kind FROM row_digest")}
+    assert kinds & {"access_key", "segment", "bucket"} == {"access_key", "segment"}

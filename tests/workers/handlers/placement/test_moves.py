@@ -18,6 +18,7 @@ from storage_nodes.models import Drive, Node, SegmentCheck, Zone
 from tests.support.coded import payload_of
 from tests.support.drives import SealedPack
 from tests.support.holds import held
+from tests.support.older_pages import lost_writes
 from tests.support.sparse import coded_packs
 from tests.support.work import perform
 from workers.handlers.integrity import repair, scrub
@@ -198,3 +199,15 @@ def test_a_drive_is_not_drained_while_a_segment_row_is_lost(drives):
         perform(drain.drain, 1)
 
     assert not draining.is_drained(leaving.get())
+
+
+def test_a_drive_is_not_drained_while_a_move_to_it_is_hidden(drives):
+    SealedPack(drives, [100])
+    [used] = statements.rows("SELECT drives FROM segment")[0]
+    other = Drive.objects.exclude(pk__in=used).first().pk
+    with lost_writes("segment"):
+        statements.changed("UPDATE segment SET drives[1] = %s", other)
+    draining.start(Drive.objects.filter(pk=other), actor="test")
+
+    with pytest.raises(NotYet, match="may have more shards"):
+        perform(drain.drain, other)

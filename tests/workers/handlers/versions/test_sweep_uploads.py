@@ -15,8 +15,9 @@ from objstore_core.jobs.catalogue import SWEEP_UPLOADS
 from objstore_core.jobs.models import JobFamily
 from objstore_core.jobs.step import NotYet
 from tests.support.clock import FakeClock
-from tests.support.drives import ask
+from tests.support.drives import SealedPack, ask
 from tests.support.holds import held
+from tests.support.older_pages import silently
 from tests.support.work import perform
 from workers.handlers.versions import sweep_uploads
 
@@ -195,3 +196,14 @@ def test_an_upload_that_a_newer_history_may_have_continued_stays():
         two_rounds()
 
     assert open_uploads() == ["old"]
+
+
+def test_no_upload_is_aborted_while_the_row_of_a_part_is_lost(drives):
+    upload = begin("key", "100 days")
+    SealedPack(drives, [100])
+    silently("UPDATE extent SET part_id = version_id, version_id = NULL")
+
+    with pytest.raises(NotYet, match="lacks rows of open uploads"):
+        perform(sweep_uploads.sweep_uploads, "")
+
+    assert ask("SELECT id FROM upload") == [(upload,)]

@@ -1,0 +1,122 @@
+-- An older page passes PostgreSQL's checksums. `row_digest` keeps the last state of the rows that protect data, in
+-- other pages, so that an outdated row is neither acted on nor journaled. An empty digest stands for a deleted row, and
+-- a missing one shows nothing. See docs/adr/0044-destroy-only-on-positive-evidence.md.
+
+CREATE OR REPLACE FUNCTION digest_key(the_kind text, r anyelement) RETURNS text LANGUAGE plpgsql IMMUTABLE AS $$
+BEGIN
+    CASE the_kind
+        WHEN 'bucket_document' THEN RETURN r.bucket_id || ' ' || r.id;
+        WHEN 'iam_service_account' THEN RETURN r.key_id;
+        ELSE RETURN r.id;
+    END CASE;
+END
+$$;
+
+-- A change of these expressions needs a migration that empties `row_digest`.
+CREATE OR REPLACE FUNCTION digest_of(the_kind text, r anyelement) RETURNS text LANGUAGE plpgsql STABLE AS $$
+BEGIN
+    CASE the_kind
+        WHEN 'version' THEN RETURN md5(
+            (r.lock_mode, extract(epoch FROM r.lock_until), r.lock_hold, r.tags, r.acl, r.headers)::text);
+        WHEN 'segment' THEN RETURN md5((r.epoch, r.drives)::text);
+        WHEN 'kms_key' THEN RETURN md5((r.enabled, r.versions)::text);
+        WHEN 'auth_user' THEN RETURN md5((r.password, r.is_active, r.is_staff, r.is_superuser)::text);
+        WHEN 'second_factor' THEN RETURN md5((r.confirmed, md5(r.secret), r.recovery_digests)::text);
+        WHEN 'identity_source' THEN RETURN md5((r.enabled, r.options)::text);
+        WHEN 'identity_account' THEN RETURN md5((r.state, r.groups, r.claimed_policies)::text);
+        ELSE RETURN r.revision;
+    END CASE;
+END
+$$;
+
+CREATE OR REPLACE FUNCTION record_digest(the_kind text, the_key text, the_digest text) RETURNS void
+LANGUAGE plpgsql AS $$
+BEGIN
+    INSERT INTO row_digest VALUES (the_kind, the_key, the_digest)
+        ON CONFLICT (kind, key) DO UPDATE SET digest = excluded.digest, changed = excluded.changed;
+END
+$$;
+
+CREATE OR REPLACE FUNCTION row_is_outdated(the_kind text, r anyelement) RETURNS boolean
+LANGUAGE plpgsql STABLE SET enable_seqscan = off AS $$
+DECLARE
+    the_key text := digest_key(the_kind, r);
+    known text := (SELECT digest FROM row_digest WHERE kind = the_kind AND key = the_key);
+BEGIN
+    RETURN known IS NOT NULL AND known <> digest_of(the_kind, r);
+END
+$$;
+
+-- Always true, so that it can stand in a condition.
+CREATE OR REPLACE FUNCTION refuse_outdated(the_kind text, is_outdated boolean) RETURNS boolean
+LANGUAGE plpgsql STABLE AS $$
+BEGIN
+    IF is_outdated THEN
+        RAISE data_corrupted USING MESSAGE = format('a row of %s is outdated or missing', the_kind);
+    END IF;
+    RETURN true;
+END
+$$;
+
+CREATE OR REPLACE FUNCTION keep_digest() RETURNS trigger LANGUAGE plpgsql AS $$
+DECLARE
+    the_kind text := TG_TABLE_NAME;
+BEGIN
+    IF TG_OP = 'DELETE' THEN
+        PERFORM record_digest(the_kind, digest_key(the_kind, OLD), '');
+        RETURN OLD;
+    ELSIF TG_OP = 'UPDATE' THEN
+        PERFORM refuse_outdated(the_kind, row_is_outdated(the_kind, OLD));
+        IF digest_key(the_kind, OLD) <> digest_key(the_kind, NEW) THEN
+            PERFORM record_digest(the_kind, digest_key(the_kind, OLD), '');
+        ELSIF digest_of(the_kind, OLD) = digest_of(the_kind, NEW) THEN
+            RETURN NEW;
+        END IF;
+    END IF;
+    PERFORM record_digest(the_kind, digest_key(the_kind, NEW), digest_of(the_kind, NEW));
+    RETURN NEW;
+END
+$$;
+
+-- A missing document counts too, because it may be a policy, a rule or a catalog.
+CREATE OR REPLACE FUNCTION bucket_is_outdated(the_id uuid) RETURNS boolean
+LANGUAGE plpgsql STABLE SET enable_seqscan = off SET jit = off AS $$
+BEGIN
+    RETURN EXISTS (
+        SELECT FROM row_digest known
+         WHERE known.kind = 'bucket_document' AND known.key BETWEEN the_id || ' ' AND the_id || '!'
+           AND known.digest <> coalesce((
+               SELECT d.revision::text FROM bucket_document d
+                WHERE d.bucket_id = the_id AND digest_key('bucket_document', d) = known.key), '')
+    ) OR coalesce((SELECT row_is_outdated('bucket', b) FROM bucket b WHERE id = the_id), false);
+END
+$$;
+
+-- The kind `superseded` has the time that a version lost when it became current again.
+CREATE OR REPLACE FUNCTION versions_are_outdated(ids uuid[]) RETURNS boolean
+LANGUAGE plpgsql STABLE SET enable_seqscan = off SET jit = off AS $$
+BEGIN
+    RETURN EXISTS (
+        SELECT FROM row_digest known, LATERAL (
+            SELECT CASE known.kind WHEN 'version' THEN known.digest <> digest_of('version', v)
+                   ELSE known.digest = extract(epoch FROM v.superseded_at)::text END AS differs
+              FROM version v WHERE v.id = known.key::uuid OFFSET 0) found
+         WHERE known.kind IN ('version', 'superseded') AND known.key = ANY (ids::text[]) AND differs);
+END
+$$;
+
+-- Only documents need a digest before they change. A concurrent writer's own digest wins.
+CREATE OR REPLACE FUNCTION digest_documents() RETURNS void LANGUAGE sql AS $$
+    INSERT INTO row_digest
+    SELECT 'bucket_document', digest_key('bucket_document', d), d.revision FROM bucket_document d
+     WHERE NOT EXISTS (SELECT FROM row_digest known
+                        WHERE known.kind = 'bucket_document' AND known.key = digest_key('bucket_document', d))
+       FOR SHARE SKIP LOCKED
+        ON CONFLICT DO NOTHING
+$$;
+
+-- Start again, after a recovery has written rows with the triggers off.
+CREATE OR REPLACE FUNCTION reset_digests() RETURNS void LANGUAGE sql AS $$
+    DELETE FROM row_digest;
+    SELECT digest_documents();
+$$;

@@ -1,0 +1,19 @@
+"""Changes rows as a damaged page does: without any trigger."""
+
+from contextlib import contextmanager
+
+from objstore_core.django_helpers import statements
+
+
+def silently(statement):
+    statements.changed(
+        f"SET session_replication_role = replica; {statement}; RESET session_replication_role"
+    )
+
+
+@contextmanager
+def lost_writes(table):
+    """Afterwards, the table is as it was before the block."""
+    silently(f"CREATE TEMP TABLE older AS TABLE {table}")
+    yield
+    silently(f"DELETE FROM {table}; INSERT INTO {table} TABLE older; DROP TABLE older")
