@@ -57,7 +57,8 @@ WHERE bucket_id = %s AND state = 'open' AND NOT headers ? '{STAGED_HEADER}' AND 
 ORDER BY id LIMIT %s
 """
 _HAVE_NULL = """
-SELECT k FROM unnest(%s::text[]) k WHERE EXISTS (SELECT FROM null_version(%s, k))
+SELECT k, v.id::text FROM unnest(%s::text[]) k,
+       LATERAL (SELECT id FROM null_version(%s, k) OFFSET 0) v
 """
 _PREDECESSORS = """
 SELECT v.id, p.id, to_jsonb(p.superseded_at) #>> '{}' FROM version v, LATERAL (
@@ -99,7 +100,12 @@ def upload_ids(bucket_id: UUID | str, after: str, limit: int) -> list[tuple[str,
 
 
 def keys_with_null_version(bucket_id: UUID, keys: Collection[str]) -> set[str]:
-    return {key for (key,) in statements.rows(_HAVE_NULL, list(keys), bucket_id)} if keys else set()
+    return set(null_versions(bucket_id, keys))
+
+
+def null_versions(bucket_id: UUID, keys: Collection[str]) -> dict[str, str]:
+    """The ids of their null versions, by key."""
+    return dict(statements.rows(_HAVE_NULL, list(keys), bucket_id)) if keys else {}
 
 
 def add_dates(rows: dict[str, Row]) -> None:

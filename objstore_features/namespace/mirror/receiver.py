@@ -96,7 +96,9 @@ async def offer_items(
         *(apply(row, "version") for row in versions if row["id"] not in deleted),
         *(apply(row, "upload") for row in uploads if row["id"] not in deleted),
     )
-    return {"needed": needed, "failed": failed}
+    keys = {row["key"] for row in gone if row.get("confirms_null") and row["has_no_null"]}
+    left = await store.ask(items.null_versions, writer.bucket.id, keys) if keys else {}
+    return {"needed": needed, "failed": failed, "null_versions": left}
 
 
 @operation
@@ -177,7 +179,8 @@ class _Writer:
         if gone["kind"] == "upload":
             await self.commit("abort", gone, upload_id=gone["id"])
         else:
-            await self.commit("delete", gone, has_no_null=gone["has_no_null"])
+            with_null = gone["has_no_null"] and not gone.get("confirms_null")
+            await self.commit("delete", gone, has_no_null=with_null)
 
     async def update_version(self, row: Row, own: Row | None) -> bool:
         """Whether its data is needed."""

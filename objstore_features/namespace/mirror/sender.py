@@ -97,6 +97,8 @@ class Sender:
         self.features: set[str] = set()
         self.protocol, self.is_standby, self.is_withheld = 1, False, False
         self._broken: StoreError | None = None
+        # By key, the null versions that the other cell has, and this one lacks.
+        self._unmatched: dict[str, str] = {}
         self.target = receiver.Target(
             name=mirror.bucket_name, bucket_id=str(mirror.bucket_id), ticket=None
         )
@@ -156,6 +158,7 @@ class Sender:
         """Raises `InvalidBucketState` if this cell has lost rows of the bucket's versions."""
         if missing_rows.detect(self.mirror.bucket_id):
             raise InvalidBucketState(missing_rows.MESSAGE)
+        missing_rows.require_all_uploads()
 
     def _send(self, batch: list[PendingItem]) -> None:
         versions, uploads, gone = self._read(batch)
@@ -168,6 +171,7 @@ class Sender:
         gone = [row for row in gone if row["id"] not in failed]
         failed |= blocking.call(self._transfer, versions, uploads, gone)
         SENT.hit()
+        self._send_unmatched({row["id"] for row in gone})
         self._finish([item for item in batch if str(item.item_id) not in failed])
         for item in batch:
             if (error := failed.get(str(item.item_id))) is not None:
@@ -178,6 +182,12 @@ class Sender:
         was_blocked = replicas.BLOCKED in self.ties
         if (failed or was_blocked) and self._is_blocked() != was_blocked:
             self.begin()  # a failover asks the standby's cell, so that must know at once
+
+    def _send_unmatched(self, sent: set[str]) -> None:
+        """Replacing a null version is no change of its own, but its delete needs evidence too."""
+        if left := [(id_, key, 0) for key, id_ in self._unmatched.items() if id_ not in sent]:
+            self.add(PendingItem.VERSION, left)
+            self._send(list(self.pending.filter(item_id__in=[one[0] for one in left])))
 
     def _is_blocked(self) -> bool:
         """Whether a standby lacks versions because replicas in its cell have their ids."""
@@ -225,6 +235,7 @@ class Sender:
                 "key": i.key,
                 "kind": i.kind,
                 "has_no_null": i.key not in with_null,
+                "confirms_null": i.kind == i.VERSION and not self.merges,
                 "dates": dates.get(i.item_id),
             }
             for i in absent
@@ -265,7 +276,7 @@ class Sender:
                 tiers=self._needed_tiers(bucket),
             )
             failed |= answer["failed"]
-            needed = answer["needed"]
+            needed, self._unmatched = answer["needed"], answer.get("null_versions", {})
             await asyncio.gather(
                 *(
                     attempt(row, row["size"], self._send_version(store, row, needed[row["id"]]))

@@ -7,7 +7,7 @@ from objstore_core.base.names import new_id
 from objstore_core.django_helpers import statements
 from objstore_core.jobs.models import FeedCursor
 from objstore_features.namespace import membership, placing
-from objstore_features.namespace.mirror import run, tracking
+from objstore_features.namespace.mirror import run, tombstones, tracking
 from objstore_features.namespace.mirror.sender import Sender
 from objstore_features.namespace.models import Mirror, PendingItem
 from objstore_features.namespace.transport import calls
@@ -52,3 +52,23 @@ def test_a_verification_starts_again_after_a_rebuild(sender):
     tracking.record_changes()
 
     assert Mirror.objects.get().scan == tracking.FROM_THE_START
+
+
+def test_the_delete_of_another_version_does_not_take_a_lost_null_version_along(sender, monkeypatch):
+    deleted, lost, offered = str(new_id()), str(new_id()), []
+    monkeypatch.setattr(
+        tombstones, "find", lambda _, asked: {one[0]: False for one in asked if one[0] == deleted}
+    )
+
+    def transfer(_, versions, uploads, gone):
+        offered.extend((row["id"], row["confirms_null"]) for row in gone)
+        sender._unmatched = {"key": lost}
+        return {}
+
+    monkeypatch.setattr("objstore_features.namespace.mirror.sender.blocking.call", transfer)
+    sender.add(PendingItem.VERSION, [(deleted, "key", 1)])
+
+    with pytest.raises(InvalidBucketState, match="fewer versions"):
+        sender.send_batch()
+
+    assert offered == [(deleted, True)]
