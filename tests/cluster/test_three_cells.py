@@ -5,7 +5,7 @@ import pytest
 from tests.support.cell_campaign import Campaign, three_cells, writable_at
 from tests.support.cells import error_code, isolated, protected, put, read, wait_for_standby
 
-pytestmark = [pytest.mark.cluster, pytest.mark.timeout(1200)]
+pytestmark = [pytest.mark.cluster, pytest.mark.extended, pytest.mark.timeout(1200)]
 
 
 def test_the_others_take_over_from_a_killed_cell():
@@ -13,7 +13,6 @@ def test_the_others_take_over_from_a_killed_cell():
         assert Campaign(cells, seed=1).run(["kill"])["put"]
 
 
-@pytest.mark.extended
 def test_automatic_failover_from_its_start_to_the_removal_of_a_cell():
     with three_cells() as cells:
         assert Campaign(cells, seed=1).run(["kill", "move"])["put"]
