@@ -5,13 +5,35 @@ from __future__ import annotations
 from collections.abc import Sequence
 from pathlib import Path
 
+from objstore_core.base.config import Config
+from objstore_core.base.io.damaged_files import json_object, read_text
+from objstore_site.keys import wrapping_key
 from storage_nodes.volumes import mounts
 from storage_nodes.volumes.volume import VOLATILE_KINDS
+
+# The longest time between the write of a new file and its rename into place.
+_WRITE_S = 2
 
 
 def fetch_marker(key_file: Path) -> Path:
     """It lies beside the key, so that it is gone once the key's own volume is mounted there."""
     return Path(f"{key_file.resolve()}.fetched")
+
+
+def may_be_fetched_unmarked(config: Config) -> bool:
+    """Whether release 0.5.0, which left no marker, may have taken the master key from the drives.
+
+    It wrote the key and then a wrapping key beside it. A key that was moved keeps an earlier time
+    of modification, and one that was rotated has a later one.
+    """
+    file, wrapping = config.crypto.master_key_file.resolve(), wrapping_key.path(config)
+    try:
+        if wrapping.parent != file.parent or json_object(read_text(wrapping)).get("version") != 1:
+            return False
+        key, wrapped_at = file.stat(), wrapping.stat().st_mtime
+    except OSError:
+        return False
+    return key.st_ctime - _WRITE_S <= key.st_mtime <= wrapped_at
 
 
 def doubt(key_file: Path, drives: Sequence[Path]) -> str:
@@ -25,5 +47,5 @@ def doubt(key_file: Path, drives: Sequence[Path]) -> str:
     if point := mounts.missing_from_fstab(key_file):
         return f"{point} is not mounted"
     if (marker := fetch_marker(key_file)).exists():
-        return f"{key_file} was missing at a start (delete {marker} if that cannot recur)"
+        return f"{key_file} may have been missing at a start (delete {marker} if it is persistent)"
     return ""

@@ -56,8 +56,12 @@ def fetch(config: Config, drives: Sequence[Path], evidence: Evidence = no_eviden
             " Start once with the root password or OBJSTORE_KEYS_PASSPHRASE_FILE that the store"
             " last had."
         )
-    renewed = []
-    for name, path in exporting.store_places(config).items():
+    renewed, places = [], exporting.store_places(config)
+    if _is_django_key_revoked(config):
+        del places[DJANGO_KEY]
+        with suppress(OSError):
+            credentials.make_secret_key(config)
+    for name, path in places.items():
         own = _own(path)
         if (best := _choose(name, own, copies, evidence)) in ("", own):
             continue
@@ -91,6 +95,12 @@ def maintain(
     wanted, recorded = choice(config, drives), location.newest([config.home, *drives])
     if recorded and recorded.keys_on_drives != wanted:
         location.write(config.home, drives, replace(recorded, keys_on_drives=wanted))
+    if durability.may_be_fetched_unmarked(config):
+        try:
+            _mark_fetched(config, drives)  # before the upgrade removes the evidence
+        except OSError as error:
+            problem = f"The copies of the keys were not updated: {error.strerror}."
+            return Notice(problem, f"Make {config.crypto.master_key_file.parent} writable.")
     wrapping_key.upgrade(config)
     copies = _copies(drives, _remembered_keys(config))
     try:
@@ -142,6 +152,12 @@ def update(config: Config, drives: Sequence[Path], evidence: Evidence = no_evide
     if not copies and has_unknown_copy(config, drives):
         return 0  # the remembered key may be the one that is wrong
     return _write(config, drives, known, copies, evidence)
+
+
+def _is_django_key_revoked(config: Config) -> bool:
+    """Deleting it alone asks for a new one. The hosts of a cluster must keep sharing theirs."""
+    is_missing = not config.console.secret_key_file.exists()
+    return is_missing and config.nodes.key_file.exists() and not membership.read(config.home)
 
 
 def _mark_fetched(config: Config, drives: Sequence[Path]) -> None:

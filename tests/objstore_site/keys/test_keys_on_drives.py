@@ -1,6 +1,7 @@
 """The drives and one secret give the keys back."""
 
 import json
+import os
 import shutil
 from uuid import uuid4
 
@@ -126,6 +127,8 @@ def test_a_bad_file_never_reaches_the_copies_and_is_renewed(tmp_path, monkeypatc
     config, drives = store_with_copies(tmp_path)
     files, file = exporting.store_files(config), exporting.store_places(config)[name]
     for fault in (*FAULTS, "wrong"):
+        if (name, fault) == ("django.key", "removal"):
+            continue  # that asks for a new one
         file.write_text(WRONG[name]) if fault == "wrong" else damage(file, fault, monkeypatch)
 
         on_drives.maintain(config, drives, confirming(files))
@@ -269,3 +272,33 @@ def test_kept_copies_of_a_read_only_key_open_only_with_the_secret(tmp_path, monk
 
     assert not any(config.home.rglob("on-drives.json"))
     assert copies_on(drives) == [exporting.store_files(config)] * 3
+
+
+@pytest.mark.parametrize("is_home_lost", [False, True])
+def test_a_deleted_key_for_django_returns_only_with_a_lost_home(tmp_path, is_home_lost):
+    config, drives = store_with_copies(tmp_path)
+    file = config.console.secret_key_file
+    former = file.read_text()
+    shutil.rmtree(config.home) if is_home_lost else file.unlink()
+
+    on_drives.fetch(config, drives)
+    on_drives.maintain(config, drives)
+
+    assert (file.read_text() == former) == is_home_lost
+    assert {files["django.key"] for files in copies_on(drives)} == {file.read_text()}
+
+
+@pytest.mark.parametrize("origin", ["fetched", "moved", "rotated"])
+def test_a_key_that_the_previous_release_fetched_keeps_its_copies(tmp_path, origin):
+    config, drives = store_with_copies(tmp_path)
+    file, wrapping = tmp_path / "master.key", tmp_path / "on-drives.json"
+    shutil.copyfile(config.crypto.master_key_file, file)
+    stored = json.loads(wrapping_key.path(config).read_text())
+    wrapping.write_text(json.dumps(stored | {"version": 1}))
+    if origin != "fetched":
+        os.utime(file if origin == "moved" else wrapping, (1, 1))
+    config = config_of(config.home, OBJSTORE_CRYPTO_MASTER_KEY_FILE=str(file))
+
+    for _ in range(2):
+        is_warned = "still have copies" in str(on_drives.maintain(config, drives))
+        assert any(tmp_path.rglob(KEYS_FILE)) == is_warned == (origin == "fetched")
