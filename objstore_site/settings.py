@@ -69,6 +69,7 @@ TABLE_LOCATIONS = "objstore_features.iceberg.protection.guard_of"
 NAMESPACE_DIRECTORY = "objstore_features.namespace.directory.claims"
 NAMESPACE_OBJECTS = "objstore_features.namespace.remote_objects"
 COMMAND_RUNNER = "objstore_features.namespace.commands.run"
+OUTSIDE_PLACES = "workers.helpers.outside.place_names"
 
 MIDDLEWARE = [
     "django.middleware.security.SecurityMiddleware",

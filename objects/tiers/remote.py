@@ -137,9 +137,9 @@ class RemoteTier:
             await self.check()
         return text
 
-    async def write_owner(self, name: str, text: str) -> None:
+    async def write_owner(self, name: str, text: str, *, is_takeover: bool = False) -> None:
         """Create or replace the owner record."""
-        await self._run(lambda storage: owner_file.write(storage, name, text))
+        await self._run(lambda one: owner_file.write(one, name, text, is_takeover=is_takeover))
 
     async def offered_host_key(self) -> str:
         """The key of an SFTP server that holds this tier; empty for other backends."""

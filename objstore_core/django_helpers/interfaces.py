@@ -44,3 +44,5 @@ NAMESPACE_DIRECTORY = Interface("NAMESPACE_DIRECTORY", "buckets.directory", is_m
 TABLE_LOCATIONS = Interface("TABLE_LOCATIONS", "objects.services.table_guard")
 # Runs a command's verb in the cell that it concerns, and returns its output.
 COMMAND_RUNNER = Interface("COMMAND_RUNNER", "objstore_core.django_helpers.commands")
+# Returns the names of the places that keep an owner record, and the errors of unreadable systems.
+OUTSIDE_PLACES = Interface("OUTSIDE_PLACES", "objstore_core.jobs.instance")

@@ -16,7 +16,7 @@ from django.db.models.functions import Now
 from objstore_core.base import notices
 from objstore_core.base.config import config
 from objstore_core.base.errors import NotOwner
-from objstore_core.django_helpers import statements, trail
+from objstore_core.django_helpers import interfaces, statements, trail
 from objstore_core.jobs.models import READY, Job, JobFamily, OutsidePlace, StoreInstance
 
 log = logging.getLogger(__name__)
@@ -146,7 +146,8 @@ def note_resumed(job_type: str, actor: str) -> None:
         resumed = {*locked().resumed, job_type}
         StoreInstance.objects.update(resumed=sorted(resumed))
         if resumed >= types:
-            take_ownership(actor)
+            places, _ = interfaces.OUTSIDE_PLACES.load()()
+            take_ownership(actor, places)
 
 
 def _configured_work() -> list[str]:

@@ -8,7 +8,6 @@ from contextlib import closing
 from django.db import connection
 
 from objstore_core.base import clock
-from objstore_core.base.errors import StoreError
 from objstore_core.django_helpers.commands import ACTOR, Answer, NounCommand, Options
 from objstore_core.jobs import instance
 from objstore_core.jobs.models import OutsidePlace
@@ -21,13 +20,9 @@ _STOP_TIMEOUT_S = 3.0
 def take_ownership(command: NounCommand, options: Options) -> Answer:
     """The command fails if a place is down, although the store is the owner from then on."""
     unrecorded = OutsidePlace.objects.filter(state=OutsidePlace.State.UNRECORDED)
-    places: list[str] = []
-    results: dict[str, str] = {}
-    for system in (systems := outside.systems()):
-        try:
-            places += [place.name for place in outside.places(system)]
-        except StoreError as error:
-            results[system] = f"{error.message} Correct that, and run this command again."
+    systems, (places, errors) = outside.systems(), outside.place_names()
+    fix = "Correct that, and run this command again."
+    results = {system: f"{error} {fix}" for system, error in errors.items()}
     instance.take_ownership(ACTOR, places)
     results |= dict(one for name in systems if name not in results for one in outside.renew(name))
     pending = {name: error for name, error in results.items() if error}

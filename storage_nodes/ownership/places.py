@@ -67,8 +67,8 @@ class Place(ABC):
         """The record; empty if there is none."""
 
     @abstractmethod
-    def write(self, text: str) -> None:
-        """Create or replace the record."""
+    def write(self, text: str, *, is_takeover: bool = False) -> None:
+        """Create or replace the record. A takeover also supersedes one on write-once storage."""
 
     def require_owner(self) -> bool:
         """Call it before each change. Raises `NotOwner`; false if nothing may be destroyed yet."""
@@ -113,7 +113,7 @@ class Place(ABC):
         present, _ = _present()
         assert present is not None
         try:
-            self.write(present.encode())
+            self.write(present.encode(), is_takeover=True)
         except StoreError:
             with suppress(ValueError):
                 if is_changing and (not text or _is_contained(OwnerRecord.decode(text))):

@@ -46,6 +46,11 @@ class Files(paramiko.SFTPServerInterface):
     @answering
     def open(self, path, flags, attributes):
         handle = paramiko.SFTPHandle(flags)
+        refused_at = self.server.refuses_overwrites_at if flags and path.exists() else ""
+        if refused_at == "open":
+            return paramiko.SFTP_FAILURE
+        if refused_at == "write" or self.server.is_full:
+            handle.write = lambda offset, data: paramiko.SFTP_FAILURE
         mode = "r+b" if flags & os.O_RDWR else "wb" if flags & os.O_WRONLY else "rb"
         handle.readfile = handle.writefile = os.fdopen(os.open(path, flags, 0o644), mode)
         return handle
@@ -71,6 +76,7 @@ def new_host_key():
 def sftp_server(root):
     """Its `key` can be replaced, and it hangs while `answers` is clear."""
     server = SimpleNamespace(root=root, key=new_host_key(), logins=0, refuses_deletes=False)
+    server.refuses_overwrites_at, server.is_full = "", False
     server.answers, server.transports = threading.Event(), []
     server.answers.set()
 

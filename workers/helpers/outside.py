@@ -40,6 +40,17 @@ def places(system: str) -> Iterator[Place]:
             yield destination.place
 
 
+def place_names() -> tuple[list[str], dict[str, str]]:
+    """The names of all places, and the error of each system whose settings cannot be read."""
+    names, errors = [], {}
+    for system in systems():
+        try:
+            names += [place.name for place in places(system)]
+        except StoreError as error:
+            errors[system] = error.message
+    return names, errors
+
+
 def renew(system: str, phase: Phase = Phase.RUNNING) -> Iterator[tuple[str, str]]:
     """Renew the system's records. Yields each place's name, and the error if it failed."""
     for place in places(system):

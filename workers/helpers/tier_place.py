@@ -4,6 +4,7 @@ from __future__ import annotations
 
 from buckets.models import StorageClass
 from objects.store import Store
+from objects.tiers.backends import owner_file
 from objects.tiers.registered import checked_tier, open_tier
 from objstore_core.base.errors import TierUnavailable
 from storage_nodes.ownership.places import CannotRecord, Place
@@ -23,11 +24,12 @@ class TierPlace(Place):
     def read(self) -> str:
         return lanes.call(self._read)
 
-    def write(self, text: str) -> None:
+    def write(self, text: str, *, is_takeover: bool = False) -> None:
         try:
-            lanes.call(self._write, text)
+            lanes.call(self._write, text, is_takeover)
         except TierUnavailable as error:
-            if not self._is_immutable:
+            is_refused = self._is_immutable and owner_file.is_forbidden(error.__cause__)
+            if not (is_refused or isinstance(error.__cause__, owner_file.WriteOnce)):
                 raise
             lanes.call(checked_tier, self._tier_name)
             raise CannotRecord(error.message) from error
@@ -35,5 +37,6 @@ class TierPlace(Place):
     async def _read(self, store: Store) -> str:
         return await (await open_tier(store, self._tier_name)).read_owner(record_name())
 
-    async def _write(self, store: Store, text: str) -> None:
-        await (await open_tier(store, self._tier_name)).write_owner(record_name(), text)
+    async def _write(self, store: Store, text: str, is_takeover: bool) -> None:
+        tier = await open_tier(store, self._tier_name)
+        await tier.write_owner(record_name(), text, is_takeover=is_takeover)

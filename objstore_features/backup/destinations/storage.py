@@ -64,10 +64,11 @@ class StorageDestination(Destination):
         self._require_present()
         return self._call(lambda storage: owner_file.read(storage, self._path(_OWNER)))
 
-    def write_owner(self, text: str) -> None:
+    def write_owner(self, text: str, *, is_takeover: bool = False) -> None:
         """Create or replace the owner record. Raises `CannotRecord` on write-once storage."""
+        name = self._path(_OWNER)
         try:
-            self._call(lambda storage: owner_file.write(storage, self._path(_OWNER), text))
+            self._call(lambda one: owner_file.write(one, name, text, is_takeover=is_takeover))
         except BackupError as error:
             if not owner_file.is_forbidden(error.__cause__):
                 raise
@@ -174,8 +175,8 @@ class _BackupPlace(Place):
     def read(self) -> str:
         return self._destination.read_owner()
 
-    def write(self, text: str) -> None:
-        self._destination.write_owner(text)
+    def write(self, text: str, *, is_takeover: bool = False) -> None:
+        self._destination.write_owner(text, is_takeover=is_takeover)
 
 
 def _describe_saved(backend: str, options: dict[str, Any]) -> str:

@@ -32,7 +32,7 @@ class ReplicaPlace(Place):
     def read(self) -> str:
         return self._exchange(None)
 
-    def write(self, text: str) -> None:
+    def write(self, text: str, *, is_takeover: bool = False) -> None:
         self._exchange(text)
 
     def _exchange(self, new: str | None) -> str:

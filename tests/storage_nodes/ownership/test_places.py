@@ -13,14 +13,17 @@ from django.core.files.storage import InMemoryStorage
 from django.db import transaction
 
 from objects.tiers.backends import owner_file
-from objstore_core.base.config import config
+from objstore_core.base import notices
+from objstore_core.base.config import config, override
 from objstore_core.base.errors import BackupError, NotOwner, TierUnavailable
 from objstore_core.django_helpers import statements
-from objstore_core.jobs import instance
+from objstore_core.jobs import control, instance
 from objstore_features.backup.destinations.storage import StorageDestination
+from storage_nodes.node import keyfile
 from storage_nodes.ownership import places
 from storage_nodes.ownership.record import OwnerRecord, Phase
 from tests.support.in_process.tiered import mark_journaled
+from tests.support.sftp import sftp_server
 
 pytestmark = pytest.mark.django_db
 
@@ -33,7 +36,7 @@ class MemoryPlace(places.Place):
             raise TierUnavailable()
         return self.text
 
-    def write(self, text):
+    def write(self, text, *, is_takeover=False):
         self.text = text
 
 
@@ -255,3 +258,74 @@ def test_a_record_outlasts_failed_writes_on_a_backend_that_never_overwrites(fail
         owner_file.write(storage, "owner", text)
         assert owner_file.read(storage, "owner") == text
     assert storage.listdir("")[1] == ["owner"]
+
+
+def test_resuming_the_jobs_of_a_copy_takes_over_places_that_it_never_saw(place, tmp_path):
+    cluster = keyfile.load_or_create(tmp_path / "node.key").cluster
+    settings = {
+        "backup": {"destination": str(tmp_path)},
+        "nodes": {"key_file": tmp_path / "node.key"},
+    }
+    with override(replace(config(), home=tmp_path), **settings):
+        backups = StorageDestination(config().backup, cluster)
+        backups.prepare()
+        backups.write_owner(OwnerRecord(history=UUID(int=7), position=1, written_s=0).encode())
+        (tmp_path / notices.COPY_FILE).touch()
+        instance.mark_copy("It is a copy.", 0)
+
+        for name in instance.waiting_job_types():
+            control.resume_family(name, "test")
+
+        assert backups.require_owner()
+
+
+@pytest.fixture
+def over_sftp(place, tmp_path):
+    """A server, and a destination on it whose record is from before a crash."""
+    with sftp_server(tmp_path) as server:
+        options = server.options | {
+            "host_key": f"{server.key.get_name()} {server.key.get_base64()}"
+        }
+        backups = StorageDestination(
+            replace(config().backup, destination="sftp"), UUID(int=1), options
+        )
+        backups.prepare()
+        assert backups.require_owner()
+        restart()
+        yield server, backups
+        backups.close()
+
+
+@pytest.mark.parametrize("step", ["open", "write"])
+def test_write_once_storage_takes_backups_after_a_crash_until_a_takeover(over_sftp, step):
+    server, backups = over_sftp
+    server.refuses_overwrites_at, server.refuses_deletes = step, True
+    for name in ("one.bak", "two.bak"):
+        backups.put(name, b"kept")
+    with other_instance():
+        restart()
+        instance.take_ownership("test")
+        backups.put("three.bak", b"kept")
+
+    with pytest.raises(NotOwner):
+        backups.put("four.bak", b"other")
+    instance.take_ownership("test")
+    assert [backups.require_owner() for _ in range(2)] == [True, True]
+
+
+def test_storage_that_deletes_but_never_overwrites_gets_its_claim(over_sftp):
+    server, backups = over_sftp
+    server.refuses_overwrites_at = "open"
+
+    assert not backups.require_owner()
+    assert OwnerRecord.decode(backups.read_owner()).phase is Phase.CLAIMED
+
+
+def test_a_full_sftp_server_keeps_its_record_and_is_not_taken_for_write_once(over_sftp):
+    server, backups = over_sftp
+    before, server.is_full = backups.read_owner(), True
+
+    for _ in range(2):
+        with pytest.raises(BackupError):
+            backups.require_owner()
+    assert backups.read_owner() == before
