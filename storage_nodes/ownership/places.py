@@ -59,6 +59,7 @@ class Place(ABC):
 
     def __init__(self, name: str) -> None:
         self.name = name
+        self.has_record = True  # as of the last check
         self._valid_until = float("-inf")
         self._is_settled = False
 
@@ -93,12 +94,15 @@ class Place(ABC):
             raise NotOwner(f"{row.reason} {instance.FIX}")
         may_skip = row.state == State.UNRECORDED and not (is_changing and self.is_trusted)
         if may_skip and abs(clock.now() - row.checked) < _RETRY_UNRECORDED:
+            self.has_record = False
             return True
+        self.has_record = True
         try:
             if is_takeover and not self._take(is_changing):
                 return True  # the takeover stays pending
             is_settled = is_takeover or self._follow(row, phase, is_changing)
         except CannotRecord as error:
+            self.has_record = False
             _save(row, State.UNRECORDED, f"No owner record can be kept at {self.name}. {error}")
             return True
         if is_takeover or row.state != State.OWNED:

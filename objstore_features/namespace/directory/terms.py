@@ -57,7 +57,7 @@ def exchange_terms(term: int, directory: str) -> dict[str, Any]:
     """Also says how far this cell's copy goes, and what it last heard of each cell."""
     here = adopt(term, directory)
     heard = {"marks": marks.last_seen(), "unconfirmed": sorted(here.unconfirmed)}
-    return describe(here) | own_copy() | heard
+    return describe(here) | own_copy() | heard | {"history": marks.own()["history"]}
 
 
 def own_copy() -> dict[str, Any]:

@@ -6,10 +6,12 @@ from contextlib import suppress
 from html import escape
 from xml.etree import ElementTree
 
-from objstore_core.base.errors import NoSuchKey
+from objstore_core.base.errors import NoSuchKey, NotOwner
 from objstore_core.base.io import bridge
+from objstore_core.jobs import instance
+from objstore_core.jobs.models import OutsidePlace
 from objstore_features.replication.errors import Refused
-from objstore_features.replication.models import Remote
+from objstore_features.replication.models import Link, Remote
 from objstore_features.replication.targets.http import RemoteBucket
 from storage_nodes.ownership.places import CannotRecord, Place
 from storage_nodes.ownership.record import record_name
@@ -34,6 +36,26 @@ class ReplicaPlace(Place):
 
     def write(self, text: str, *, is_takeover: bool = False) -> None:
         self._exchange(text)
+
+    def refuse_if_fenced_elsewhere(self, link: Link) -> None:
+        """Raises `NotOwner` if another instance owns any replica of the link's tenant.
+
+        Those of other tenants do not count, since a tenant may be able to forge its own records.
+        """
+        generation = instance.current().generation
+        lost = OutsidePlace.objects.filter(state=OutsidePlace.State.FOREIGN, generation=generation)
+        if not lost.exists():
+            return
+        links = Link.objects.filter(bucket__tenant_id=link.bucket.tenant_id).select_related(
+            "remote"
+        )
+        names = [
+            ReplicaPlace(one.remote, one.target_bucket).name
+            for one in links.defer("report")
+            if one.remote
+        ]
+        if found := lost.filter(name__in=names).first():
+            raise NotOwner(f"{found.reason} {instance.FIX}")
 
     def _exchange(self, new: str | None) -> str:
         http, name = RemoteBucket(self._remote, self._bucket, 0), record_name()

@@ -11,7 +11,7 @@ from django.db.models import F
 from objstore_core.base import clock
 from objstore_core.base.errors import BackupError, NotOwner
 from objstore_core.django_helpers import statements
-from objstore_core.jobs.models import Job, StoreInstance
+from objstore_core.jobs.models import Job, OutsidePlace, StoreInstance
 from objstore_core.jobs.step import NotYet
 from objstore_features.replication.formats.manifest import HISTORY_HEADER
 from objstore_features.replication.models import Link, Tombstone, Transfer
@@ -309,3 +309,18 @@ def test_a_bucket_tag_fences_the_former_owner_of_a_replica(api, s3, front):
 
     assert not versions(pair.target).exists()
     assert tag in s3.get_bucket_tagging(Bucket=pair.target)["TagSet"]
+
+
+def test_a_replica_without_tags_follows_the_fence_at_its_tenants_other_replica(api, s3, front):
+    pair = Pair(api, s3, front, {"Effect": "Deny", "Action": "s3:*BucketTagging", "Resource": "*"})
+    remote, other = pair.link.remote.name, api.new_bucket("Enabled")
+    OutsidePlace.objects.create(name=f"the replica {remote}/{other}", state="foreign")
+    version = pair.put("key")
+    run(pair.source)
+    link(api, api.new_bucket("Enabled"), (f"arn:objstore:s3:{remote}::{other}", DELETES))
+    s3.delete_object(**version)
+
+    with pytest.raises(NotOwner):
+        run(pair.source)
+
+    assert versions(pair.target).count() == 1

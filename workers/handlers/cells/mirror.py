@@ -5,9 +5,10 @@ from __future__ import annotations
 from collections.abc import Iterator
 from typing import Any
 
-from objstore_core.base.errors import InvalidBucketState, StoreError
+from objstore_core.base.errors import InvalidBucketState, NotOwner, StoreError
 from objstore_core.jobs.catalogue import MIRROR
 from objstore_core.jobs.step import NotYet, Step
+from objstore_features.namespace.directory import own_address
 from objstore_features.namespace.mirror import run
 from objstore_features.namespace.models import Mirror
 from workers.runtime.context import Context
@@ -26,6 +27,7 @@ def mirror(subject: str, cursor: Any, context: Context) -> Iterator[Step]:
     if (row := rows.first()) is None:
         return
     try:
+        own_address.require_owner()
         for _ in run.steps(row, timeouts):
             context.check()
             done += 1
@@ -38,7 +40,7 @@ def mirror(subject: str, cursor: Any, context: Context) -> Iterator[Step]:
     except StoreError as error:
         context.check()
         rows.update(last_error=error.message)
-        is_refusal = isinstance(error, InvalidBucketState)
+        is_refusal = isinstance(error, InvalidBucketState | NotOwner)
         raise NotYet(
             error.message, after_s=REFUSED_RETRY_AFTER_S if is_refusal else RETRY_AFTER_S
         ) from error

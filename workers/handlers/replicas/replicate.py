@@ -50,3 +50,5 @@ def _require_owner(link: Link, place: ReplicaPlace | None) -> None:
     deletes = link.transfer_set.filter(action=Transfer.Action.DELETE)
     if place and not place.require_owner() and deletes.exists():
         place.require_settled()
+    if place and not place.has_record:
+        place.refuse_if_fenced_elsewhere(link)
