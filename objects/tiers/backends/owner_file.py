@@ -12,6 +12,8 @@ from django.core.files.storage import Storage
 from storage_nodes.ownership.record import MAX_BYTES
 
 _SPARE = ".next"
+# Each read looks at all of them, and each attempt on full storage may leave an empty one.
+MAX_FILES = 32
 
 
 class WriteOnce(PermissionError):
@@ -33,7 +35,7 @@ def write(storage: Storage, name: str, text: str, *, is_takeover: bool = False) 
     try:
         _replace(storage, series[-1], text)
     except Exception as error:
-        if not (is_takeover and is_forbidden(error)):
+        if not (is_takeover and is_forbidden(error) and len(series) < MAX_FILES):
             raise
         _save(storage, f"{name}.{len(series)}", text)
 

@@ -329,3 +329,15 @@ def test_a_full_sftp_server_keeps_its_record_and_is_not_taken_for_write_once(ove
         with pytest.raises(BackupError):
             backups.require_owner()
     assert backups.read_owner() == before
+
+
+def test_takeovers_add_a_limited_number_of_files(monkeypatch):
+    monkeypatch.setattr(owner_file, "MAX_FILES", 2)
+    storage = InMemoryStorage()
+    storage.delete = Mock(side_effect=PermissionError)
+    for text in ("first", "second"):
+        owner_file.write(storage, "owner", text, is_takeover=True)
+
+    with pytest.raises(owner_file.WriteOnce):
+        owner_file.write(storage, "owner", "third", is_takeover=True)
+    assert owner_file.read(storage, "owner") == "second"
