@@ -57,6 +57,13 @@ SELECT c.oid, c.oid::regclass::text, coalesce(pg_partition_root(c.oid), c.oid)::
    AND (%s OR c.relnamespace = current_schema()::regnamespace AND pg_has_role(c.relowner, 'USAGE'))
  ORDER BY c.oid
 """
+# The tables that have no pages, and whose indexes have only their first.
+_UNUSED = """
+SELECT id FROM unnest(%s::oid[]) id WHERE NOT EXISTS (
+    SELECT FROM pg_index WHERE indrelid = id
+       AND pg_relation_size(indexrelid) <> current_setting('block_size')::int)
+"""
+_UNUSED_PER_STEP = 25
 _PAGE_COUNT = "SELECT pg_relation_size(%s::text::regclass) / current_setting('block_size')::int"
 _HEADERS = f"""
 SELECT string_agg(substr(pg_temp.get_raw_page(%s, n), 1, {_HEADER.size}), '' ORDER BY n),
@@ -108,7 +115,7 @@ def verify(
     """
     with _autocommit(connection):
         checker = _Checker(connection, repair, pace)
-        for table in _confirmed(checker.tables):
+        for table in checker.without_unused(_confirmed(checker.tables)):
             if max_table_bytes is None or table.size_bytes <= max_table_bytes:
                 checker.check(table)
         _confirmed(commit_log.verify, connection)
@@ -159,6 +166,24 @@ class _Checker:
         return sorted(
             tables, key=lambda one: (not one.is_catalog, one.root not in ANSWERING, one.size_bytes)
         )
+
+    def without_unused(self, tables: list[_Table]) -> list[_Table]:
+        """Most tables have never had a row. They pass together, or else are checked one by one."""
+        left = {one.oid: one for one in tables}
+        empty = [
+            one.oid for one in tables if not (one.size_bytes or one.is_sequence or one.has_maps)
+        ]
+        with suppress(psycopg.Error):
+            unused = [left[oid] for (oid,) in self._run(_UNUSED, empty)]
+            for start in range(0, len(unused), _UNUSED_PER_STEP):
+                step = unused[start : start + _UNUSED_PER_STEP]
+                if function := self._tools.index_check:
+                    query = f"SELECT {function}(name::regclass, false) FROM unnest(%s::text[]) name"
+                    self._run(query, [index for one in step for index in one.indexes])
+                for one in step:
+                    self._run(f"SELECT ctid FROM ONLY {one.name} LIMIT 1")
+                    del left[one.oid]
+        return list(left.values())
 
     def check(self, table: _Table) -> None:
         try:
