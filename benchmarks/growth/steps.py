@@ -84,7 +84,7 @@ def backup(versions: int) -> Costs:
 
 
 def snapshot(versions: int) -> Costs:
-    """A journal snapshot. It is written to one drive instead of four, to save disk space.
+    """A first snapshot, with its check of all pages. It goes to one drive, to save disk space.
 
     The journal job would make the other copies, so `routine` must not follow.
     """

@@ -56,7 +56,7 @@ class FilledStore:
             store.stop()
         settings = {k: v for k, v in store.environment().items() if k.startswith("OBJSTORE_")}
         with self._postgres(_FILLING) as url, psycopg.connect(url, autocommit=True) as database:
-            database.execute("DELETE FROM segment")
+            database.execute("DELETE FROM segment; DELETE FROM journal_state")
             fill.rows(database, versions)
             fill.shards(database, keyfile.load(Config.from_env(settings).nodes.key_file).cluster)
         settings |= {
