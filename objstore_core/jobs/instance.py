@@ -128,9 +128,11 @@ def take_ownership(actor: str, places: Iterable[str] = ()) -> None:
 
 
 @transaction.atomic
-def forget_harmless_copy() -> None:
+def forget_harmless_copy(*, answers_as_cell: bool = False) -> None:
     """A copy that shares no outside system with its original owns those that it is given later."""
-    if is_copy() and not (_configured_work() or statements.one(_HAD_PLACES)):
+    if not is_copy() or _configured_work() or statements.one(_HAD_PLACES):
+        return
+    if answers_as_cell or not statements.one("SELECT EXISTS (SELECT FROM namespace)"):
         StoreInstance.objects.update(copy_reason="")
 
 

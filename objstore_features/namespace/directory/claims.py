@@ -17,7 +17,7 @@ from buckets.models import ENABLED, Bucket, BucketDocument
 from objstore_core.base.errors import InvalidBucketState, StoreError
 from objstore_core.django_helpers import statements
 from objstore_features.namespace import downtime, locks, membership
-from objstore_features.namespace.directory import codes, feed, names, placement
+from objstore_features.namespace.directory import codes, feed, names, own_address, placement
 from objstore_features.namespace.membership import Membership
 from objstore_features.namespace.mirror import mirrors
 from objstore_features.namespace.models import Holding, Mirror, Tombstone
@@ -42,6 +42,7 @@ def claim(bucket: Bucket) -> Membership:
     here = membership.require()
     if here.is_rejoining and not here.is_directory:
         raise calls.directory_unavailable(here)
+    own_address.refuse_in_copy()
     locks.hold(f"name {bucket.name}")
     calls.call_directory(here, names.claim_name, bucket=describe(here, bucket))
     _settle_after_commit(bucket.name, bucket.id)
@@ -53,6 +54,7 @@ def bucket_deleting(bucket: Bucket) -> None:
     own = Mirror.objects.filter(bucket_id=bucket.id)
     if own.filter(purpose=Mirror.Purpose.WATCH).exists():
         raise InvalidBucketState("The bucket's move is still being verified. Try again later.")
+    own_address.refuse_in_copy()
     locks.hold(f"name {bucket.name}")
     identity: dict[str, Any] = {"name": bucket.name, "bucket_id": bucket.id, "cell": here.cell}
     calls.call_directory(here, names.retire_name, **identity)

@@ -17,6 +17,12 @@ _TIMEOUT_S, _VALID_S = 2.0, 60.0
 _valid_until = float("-inf")
 
 
+def refuse_in_copy() -> None:
+    """`require_owner` for a known copy. Any other instance makes no call."""
+    if instance.is_copy():
+        require_owner()
+
+
 def require_owner() -> None:
     """Raises `NotOwner` if another instance answers, or if none does and this is a known copy."""
     global _valid_until
@@ -34,6 +40,8 @@ def require_owner() -> None:
             f"Another instance of the cell {here.cell} answers at its address, so this one"
             " changes no bucket in other cells. If it replaces that instance, stop that one."
         )
+    else:
+        instance.forget_harmless_copy(answers_as_cell=True)
     _valid_until = clock.monotonic() + _VALID_S
 
 

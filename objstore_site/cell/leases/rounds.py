@@ -23,7 +23,7 @@ from objstore_core.base.lease_service import LeaseService
 from objstore_core.base.wording import counted
 from objstore_core.django_helpers import statements
 from objstore_features.namespace import membership, notices, reconcile, upkeep
-from objstore_features.namespace.directory import promotion, terms
+from objstore_features.namespace.directory import own_address, promotion, terms
 from objstore_features.namespace.failover import leases, plan, sightings
 from objstore_features.namespace.membership import Membership
 from objstore_features.namespace.models import AutoFailover, Lease
@@ -52,6 +52,7 @@ class Rounds:
         """Without etcd, the promises of the other cells do as well."""
         if here.lease_service != self._service.id:
             return  # a renewal would tell the others that this cell still depends on it
+        own_address.refuse_in_copy()
         asked_at = statements.one("SELECT clock_timestamp()")
         own, view = (here.term, here.directory), _ask(self._etcd.renew(here.cell, leases.TTL_S))
         # A cell that went back may take itself for the home of a bucket that has moved since.
@@ -93,6 +94,7 @@ class Rounds:
         is_in_use = here.is_armed and here.lease_service == self._service.id
         if not is_in_use or not terms.check_history(here):
             return
+        own_address.refuse_in_copy()
         view = _ask(self._etcd.view())
         if view is not None:
             here = self._follow_directory(here, view)
