@@ -38,7 +38,7 @@ _RECORD = """
     SELECT v.id, v.bucket_id, %s, 1,
            r.is_misplaced OR coalesce(v.tiering ?| ARRAY['level', 'next_level'], false)
       FROM unnest(%s::uuid[], %s::boolean[]) AS r (id, is_misplaced),
-           LATERAL (SELECT id, bucket_id, tiering FROM version WHERE id = r.id OFFSET 0) v
+           LATERAL (SELECT id, bucket_id, tiering FROM version WHERE same(id, r.id) OFFSET 0) v
      ORDER BY v.id
         ON CONFLICT (version_id) DO UPDATE
        SET last_read = greatest(a.last_read, excluded.last_read), bucket_id = excluded.bucket_id,

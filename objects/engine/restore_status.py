@@ -12,7 +12,7 @@ from objstore_core.base.db.pools import LISTING
 
 _TIERED = """
     SELECT key, id, is_null, is_latest, tiering FROM version
-     WHERE bucket_id = %s AND key = ANY (%s) AND tiering IS NOT NULL
+     WHERE same(bucket_id, %s) AND key = ANY (%s) AND tiering IS NOT NULL
 """
 
 

@@ -28,12 +28,12 @@ FROM (SELECT %s::uuid, unnest(%s::integer[])) AS wanted (upload, n),
 """
 _COMPLETED = """
 SELECT id, etag, checksums, last_modified, is_null, size, tags, is_latest
-FROM version WHERE id = %s
+FROM version WHERE same(id, %s)
 """
 _SOURCE = """
 SELECT e.segment_id, e."offset", e.record_size, e.skip, e.length, s.epoch
 FROM extent e, LATERAL (SELECT * FROM segment WHERE id = e.segment_id OFFSET 0) s
-WHERE e.version_id = %s ORDER BY e.position
+WHERE same(e.version_id, %s) ORDER BY e.position
 """
 
 

@@ -253,7 +253,7 @@ BEGIN
             WITH asked AS MATERIALIZED (
                 SELECT r.*, r.decision + 1 AS d, versionings[r.decision + 1] AS versioning,
                        (SELECT o.id FROM version o
-                        WHERE o.bucket_id = r.bucket_id AND o.key = r.key LIMIT 1) AS old_id
+                        WHERE same(o.bucket_id, r.bucket_id) AND same(o.key, r.key) LIMIT 1) AS old_id
                 FROM ROWS FROM (
                     jsonb_to_recordset(items)
                         AS (kind text, decision integer, conditions jsonb, repeated boolean, stored jsonb,
@@ -267,9 +267,11 @@ BEGIN
                 -- By arrays, not joins: planned while the table is empty, a join walks all of it for ever.
                 DELETE FROM version v
                 WHERE v.id = ANY (ARRAY(SELECT a.old_id FROM asked a WHERE a.versioning = ''))
+                  AND coalesce(v.id = ANY (ARRAY(SELECT a.old_id FROM asked a WHERE a.versioning = '')), false)
                 RETURNING v.id, v.size, v.last_modified
             ), unplaced AS (
                 DELETE FROM extent e WHERE e.version_id = ANY (ARRAY(SELECT g.id FROM gone g))
+                  AND coalesce(e.version_id = ANY (ARRAY(SELECT g.id FROM gone g)), false)
             ), made AS MATERIALIZED (
                 SELECT a.*, nextval('version_seq') AS seq, a.versioning <> 'Enabled' AS of_null,
                        bodies -> a.ordinality::integer - 1 AS body,
@@ -330,7 +332,7 @@ BEGIN
             WITH asked AS MATERIALIZED (
                 SELECT r.ordinality, r.decision, r.context, (
                     SELECT o.id FROM version o
-                    WHERE o.bucket_id = r.bucket_id AND o.key = r.key LIMIT 1) AS old_id
+                    WHERE same(o.bucket_id, r.bucket_id) AND same(o.key, r.key) LIMIT 1) AS old_id
                 FROM ROWS FROM (
                     jsonb_to_recordset(items)
                         AS (kind text, decision integer, conditions jsonb, repeated boolean, context jsonb),
@@ -342,6 +344,7 @@ BEGIN
                   AND NOT EXISTS (SELECT FROM namespace_mirror m WHERE m.bucket_id = r.bucket_id OFFSET 0)
             ), gone AS (
                 DELETE FROM version v WHERE v.id = ANY (ARRAY(SELECT a.old_id FROM asked a))
+                  AND coalesce(v.id = ANY (ARRAY(SELECT a.old_id FROM asked a)), false)
                 RETURNING v.id, v.bucket_id, v.key, v.size, v.is_null
             ), told AS MATERIALIZED (
                 SELECT g.*, a.context, a.ordinality AS place, a.decision + 1 AS d,
@@ -349,6 +352,7 @@ BEGIN
                 FROM gone g JOIN asked a ON a.old_id = g.id
             ), unplaced AS (
                 DELETE FROM extent e WHERE e.version_id = ANY (ARRAY(SELECT t.id FROM told t))
+                  AND coalesce(e.version_id = ANY (ARRAY(SELECT t.id FROM told t)), false)
             ), journaled AS (
                 INSERT INTO change (kind, bucket_id, key, seq, body, context)
                 SELECT 'delete', t.bucket_id, t.key, t.seq,
@@ -411,7 +415,7 @@ BEGIN
                     made := jsonb_populate_record(NULL::version, body);
                     -- newest_version, in place: a call of it costs as much as the probe.
                     SELECT * INTO old FROM version v
-                    WHERE v.bucket_id = made.bucket_id AND v.key = made.key ORDER BY v.rank LIMIT 1;
+                    WHERE same(v.bucket_id, made.bucket_id) AND same(v.key, made.key) ORDER BY v.rank LIMIT 1;
                     IF item ? 'conditions' THEN
                         result.outcome := judge_write(item -> 'conditions', old);
                     END IF;
@@ -512,7 +516,7 @@ BEGIN
     PERFORM reach_standby();
     RETURN QUERY
     SELECT 'done', v.id, -v.rank, v.last_modified, v.is_null, v.is_marker, 0::bigint, 0::bigint, 0::bigint
-    FROM version v WHERE v.id = the_id
+    FROM version v WHERE same(v.id, the_id)
     UNION ALL
     SELECT 'done', p.id, p.seq, p.last_modified, false, false, 0, 0, 0 FROM part p WHERE p.id = the_id
     UNION ALL

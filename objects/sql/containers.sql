@@ -16,13 +16,13 @@ BEGIN
         IF backwards THEN
             OPEN walk NO SCROLL FOR
                 SELECT v.key, v.id, v.last_modified, v.etag, v.size, v.headers FROM version v
-                WHERE v.bucket_id = the_bucket AND v.is_latest AND NOT v.is_marker
-                  AND v.key >= lower AND v.key < upper ORDER BY v.key DESC;
+                WHERE same(v.bucket_id, the_bucket) AND v.is_latest AND NOT v.is_marker
+                  AND key_within(v.key, lower, upper) ORDER BY v.key DESC;
         ELSE
             OPEN walk NO SCROLL FOR
                 SELECT v.key, v.id, v.last_modified, v.etag, v.size, v.headers FROM version v
-                WHERE v.bucket_id = the_bucket AND v.is_latest AND NOT v.is_marker
-                  AND v.key >= lower AND v.key < upper ORDER BY v.key;
+                WHERE same(v.bucket_id, the_bucket) AND v.is_latest AND NOT v.is_marker
+                  AND key_within(v.key, lower, upper) ORDER BY v.key;
         END IF;
         common := NULL;
         WHILE most > 0 AND common IS NULL LOOP

@@ -4,7 +4,7 @@
 CREATE OR REPLACE FUNCTION version_at(the_bucket uuid, the_key text, moment timestamptz)
 RETURNS SETOF version LANGUAGE sql STABLE AS $$
     SELECT * FROM version
-    WHERE bucket_id = the_bucket AND key = the_key AND (last_modified <= moment) IS TRUE
+    WHERE same(bucket_id, the_bucket) AND same(key, the_key) AND (last_modified <= moment) IS TRUE
     ORDER BY rank LIMIT 1
 $$;
 
@@ -18,7 +18,7 @@ BEGIN
     upper := coalesce(upper, end_of_keys());
     FOR i IN 1 .. most LOOP
         SELECT * INTO newest FROM version v
-        WHERE v.bucket_id = the_bucket AND v.key >= start AND v.key < upper ORDER BY v.key, v.rank LIMIT 1;
+        WHERE same(v.bucket_id, the_bucket) AND key_within(v.key, start, upper) ORDER BY v.key, v.rank LIMIT 1;
         EXIT WHEN NOT FOUND;
         RETURN NEXT newest;
         start := newest.key || chr(1);
@@ -40,7 +40,7 @@ BEGIN
     upper := coalesce(upper, end_of_keys());
     WHILE most > 0 AND start IS NOT NULL LOOP
         SELECT v.key INTO name FROM version v
-        WHERE v.bucket_id = the_bucket AND v.key >= start AND v.key < upper ORDER BY v.key, v.rank LIMIT 1;
+        WHERE same(v.bucket_id, the_bucket) AND key_within(v.key, start, upper) ORDER BY v.key, v.rank LIMIT 1;
         EXIT WHEN NOT FOUND;
         budget := budget - 1;
         start := name || chr(1);

@@ -49,7 +49,7 @@ CREATE OR REPLACE FUNCTION current_from(the_bucket uuid, start text, upper text)
     SELECT v.key, listed_time(v.last_modified, v.ordinal)::text, v.etag, v.size, v.storage_class,
            (v.checksums ->> 'algorithm') || '/' || (v.checksums ->> 'type')
     FROM version v
-    WHERE v.bucket_id = the_bucket AND v.is_latest AND NOT v.is_marker AND v.key >= start AND v.key < upper
+    WHERE same(v.bucket_id, the_bucket) AND v.is_latest AND NOT v.is_marker AND key_within(v.key, start, upper)
     ORDER BY v.key
 $$;
 
@@ -62,7 +62,8 @@ CREATE OR REPLACE FUNCTION versions_from(the_bucket uuid, start text, above bigi
            listed_time(v.last_modified, v.ordinal)::text, v.etag, v.size, v.storage_class,
            (v.checksums ->> 'algorithm') || '/' || (v.checksums ->> 'type')
     FROM version v
-    WHERE v.bucket_id = the_bucket AND (v.key, v.rank) > (start, above) AND v.key < upper
+    WHERE same(v.bucket_id, the_bucket) AND (v.key, v.rank) > (start, above) AND v.key < upper
+      AND coalesce(v.key >= start AND v.key < upper, false)
     ORDER BY v.key, v.rank
 $$;
 

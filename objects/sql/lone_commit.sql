@@ -39,13 +39,13 @@ BEGIN
     IF NOT FOUND THEN
         RETURN NULL;
     END IF;
-    SELECT * INTO old FROM version WHERE bucket_id = made.bucket_id AND key = made.key ORDER BY rank LIMIT 1;
+    SELECT * INTO old FROM version WHERE same(bucket_id, made.bucket_id) AND same(key, made.key) ORDER BY rank LIMIT 1;
     result := ROW('done', made.id, nextval('version_seq'),
                   greatest(date_trunc('second', clock_timestamp()), old.last_modified),
                   versioning <> 'Enabled', false, made.size, 1, 1)::commit_outcome;
     IF FOUND AND versioning = '' THEN
-        DELETE FROM version WHERE id = old.id;
-        DELETE FROM extent WHERE version_id = old.id;
+        DELETE FROM version WHERE same(id, old.id);
+        DELETE FROM extent WHERE same(version_id, old.id);
         result.bytes := made.size - old.size;
         result.objects := 0;
         result.versions := 0;
@@ -80,14 +80,15 @@ BEGIN
         RETURN NULL;
     ELSIF versioning = '' THEN
         DELETE FROM version v
-        WHERE v.id = (SELECT id FROM version WHERE bucket_id = the_bucket AND key = the_key LIMIT 1)
+        WHERE v.id = (SELECT id FROM version WHERE same(bucket_id, the_bucket) AND same(key, the_key) LIMIT 1)
+          AND (v.bucket_id = the_bucket AND v.key = the_key) IS TRUE
           AND NOT EXISTS (SELECT FROM namespace_mirror WHERE bucket_id = the_bucket OFFSET 0)
         RETURNING 'done', v.id, nextval('version_seq'), NULL::timestamptz, v.is_null, false, -v.size,
                   -1::bigint, -1::bigint
         INTO result;
     END IF;
     IF FOUND THEN
-        DELETE FROM extent WHERE version_id = result.version_id;
+        DELETE FROM extent WHERE same(version_id, result.version_id);
         INSERT INTO change (kind, bucket_id, key, seq, body, context)
         VALUES ('delete', the_bucket, the_key, result.seq,
                 jsonb_build_object('id', result.version_id, 'size', -result.bytes, 'is_null', result.is_null),

@@ -27,9 +27,9 @@ CREATE OR REPLACE FUNCTION find_one(the_credential text, the_bucket text, the_ke
                            || CASE WHEN s.lost_ranges IS NOT NULL THEN '{-1}'::integer[] END, '{}'),
                        coalesce(s.stored_size, -1))
                        FROM segment s WHERE s.id = e.segment_id)
-                   FROM extent e WHERE e.version_id = v.id ORDER BY e.position LIMIT 65
+                   FROM extent e WHERE same(e.version_id, v.id) ORDER BY e.position LIMIT 65
                ))::text), '[]')
-        FROM version v WHERE v.bucket_id = b.id AND v.key = the_key ORDER BY v.rank LIMIT 1
+        FROM version v WHERE same(v.bucket_id, b.id) AND same(v.key, the_key) ORDER BY v.rank LIMIT 1
     ) v ON true
 $$;
 

@@ -99,7 +99,7 @@ CREATE OR REPLACE FUNCTION %I(asked json) RETURNS TABLE (
                    ) || CASE WHEN s.lost_ranges IS NOT NULL THEN '{-1}'::integer[] END, '{}')),
                    'null'), s.stored_size)
                FROM extent e, LATERAL (SELECT * FROM segment WHERE id = e.segment_id OFFSET 0) s
-               WHERE e.version_id = v.id ORDER BY e.position LIMIT 65
+               WHERE same(e.version_id, v.id) ORDER BY e.position LIMIT 65
            ), '],['), '') || ']]' END
     FROM ROWS FROM (json_to_recordset(asked) AS (a text, b text, k json, v json))
         WITH ORDINALITY AS w (access_key, bucket, keys, versions, place)
@@ -115,15 +115,15 @@ END
 $make$;
 
 SELECT make_find('find_current', $$
-        SELECT * FROM version n WHERE n.bucket_id = b.id AND n.key = q.key ORDER BY n.rank LIMIT 1
+        SELECT * FROM version n WHERE same(n.bucket_id, b.id) AND same(n.key, q.key) ORDER BY n.rank LIMIT 1
 $$);
 SELECT make_find('find_any', $$
         (SELECT * FROM version n
-         WHERE q.version IS NULL AND n.bucket_id = b.id AND n.key = q.key ORDER BY n.rank LIMIT 1)
+         WHERE q.version IS NULL AND same(n.bucket_id, b.id) AND same(n.key, q.key) ORDER BY n.rank LIMIT 1)
         UNION ALL
         -- By its id alone, whatever the planner thinks of the key's index: a key may have many versions.
         (SELECT * FROM version n
-         WHERE n.id = q.version::uuid AND (n.bucket_id = b.id AND n.key = q.key AND NOT n.is_null) IS TRUE
+         WHERE same(n.id, q.version::uuid) AND (n.bucket_id = b.id AND n.key = q.key AND NOT n.is_null) IS TRUE
          OFFSET 0)
         UNION ALL
         SELECT * FROM null_version(b.id, q.key) WHERE q.version = '00000000-0000-0000-0000-000000000000'
@@ -147,11 +147,11 @@ CREATE OR REPLACE FUNCTION locate(the_version uuid) RETURNS text LANGUAGE sql ST
         coalesce(s.stored_size, -1)
     ) ORDER BY e.position)::text)
     FROM extent e, LATERAL (SELECT * FROM segment WHERE id = e.segment_id OFFSET 0) s
-    WHERE e.version_id = the_version
+    WHERE same(e.version_id, the_version)
 $$;
 
 -- All of what the look-up cuts short.
 CREATE OR REPLACE FUNCTION find_rest(the_version uuid) RETURNS TABLE (parts text, locations text)
 LANGUAGE sql STABLE AS $$
-    SELECT v.parts::text, locate(v.id) FROM version v WHERE v.id = the_version
+    SELECT v.parts::text, locate(v.id) FROM version v WHERE same(v.id, the_version)
 $$;

@@ -60,12 +60,12 @@ BEGIN
         RETURN coalesce(place, recall_position(the_bucket, the_key, the_id), 9223372036854775807);
     END IF;
     SELECT CASE WHEN v.bucket_id = the_bucket AND v.key = the_key THEN v.rank END INTO place
-    FROM version v WHERE v.id = the_id;
+    FROM version v WHERE same(v.id, the_id);
     place := coalesce(place, recall_position(the_bucket, the_key, the_id));
     IF place IS NULL THEN
         -- Ids are UUIDv7: skip every version that was begun after the marker. This reads the key's older ones.
         SELECT v.rank INTO place FROM version v
-        WHERE v.bucket_id = the_bucket AND v.key = the_key AND (v.id > the_id) IS TRUE
+        WHERE same(v.bucket_id, the_bucket) AND same(v.key, the_key) AND (v.id > the_id) IS TRUE
         ORDER BY v.rank DESC LIMIT 1;
     END IF;
     RETURN place;

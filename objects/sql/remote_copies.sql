@@ -24,7 +24,7 @@ BEGIN
     holders := ARRAY(
         SELECT v.id FROM jsonb_array_elements_text(listed) AS l (id),
              LATERAL (SELECT *, EXISTS (SELECT FROM extent WHERE version_id = version.id) AS is_local
-                      FROM version WHERE id = l.id::uuid OFFSET 0) v
+                      FROM version WHERE same(id, l.id::uuid) OFFSET 0) v
         WHERE v.tiering ->> 'copy' = the_id::text
         ORDER BY (NOT v.is_local AND (v.lock_hold OR retention_holds(v.lock_until))) IS NOT TRUE,
                  NOT v.is_local, v.tiering ? 'restored_until', v.lock_hold, v.lock_until NULLS FIRST, v.rank);
@@ -47,7 +47,7 @@ BEGIN
     -- Locked first, so that the version is read after any change that also refreshes this row.
     PERFORM pass_on_remote_copy(the_id);
     SELECT version_id INTO owner FROM remote_copy WHERE id = the_id FOR UPDATE;
-    SELECT * INTO it FROM version WHERE id = owner;
+    SELECT * INTO it FROM version WHERE same(id, owner);
     IF it.tiering ->> 'copy' = the_id::text THEN
         until := CASE WHEN it.lock_hold THEN '9999-01-01 00:00+00' ELSE it.lock_until END;
         held := CASE
@@ -82,7 +82,7 @@ BEGIN
         RETURN false;
     END IF;
     INSERT INTO extent (version_id, position, segment_id, "offset", record_size, skip, length)
-    SELECT the_id, (SELECT coalesce(max(position), -1) FROM extent WHERE version_id = the_id) + e.place,
+    SELECT the_id, (SELECT coalesce(max(position), -1) FROM extent WHERE same(version_id, the_id)) + e.place,
            (e.one ->> 0)::uuid, (e.one ->> 1)::bigint, (e.one ->> 2)::bigint, (e.one ->> 3)::bigint,
            (e.one ->> 4)::bigint
     FROM jsonb_array_elements(extents) WITH ORDINALITY AS e (one, place);
@@ -94,11 +94,11 @@ $$;
 CREATE OR REPLACE FUNCTION adopt_extents(the_id uuid, the_version uuid) RETURNS jsonb LANGUAGE plpgsql AS $$
 BEGIN
     DELETE FROM tier_transfer WHERE id = the_id;
-    DELETE FROM extent WHERE version_id = the_version;
-    UPDATE extent SET version_id = the_version WHERE version_id = the_id;
+    DELETE FROM extent WHERE same(version_id, the_version);
+    UPDATE extent SET version_id = the_version WHERE same(version_id, the_id);
     RETURN (
         SELECT jsonb_agg(jsonb_build_array(segment_id, "offset", record_size, skip, length) ORDER BY position)
-        FROM extent WHERE version_id = the_version);
+        FROM extent WHERE same(version_id, the_version));
 END
 $$;
 
@@ -108,7 +108,7 @@ DECLARE
     the_copy uuid;
 BEGIN
     DELETE FROM tier_transfer WHERE id = the_id RETURNING copy_id INTO the_copy;
-    DELETE FROM extent WHERE version_id = the_id AND NOT EXISTS (SELECT FROM version WHERE id = the_id);
+    DELETE FROM extent WHERE same(version_id, the_id) AND NOT EXISTS (SELECT FROM version WHERE id = the_id);
     UPDATE remote_copy SET state = 'released', changed = now() WHERE id = the_copy AND state = 'writing';
 END
 $$;

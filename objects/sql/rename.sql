@@ -10,7 +10,7 @@ BEGIN
     LOOP
         wanted := ARRAY(
             SELECT DISTINCT e.segment_id
-            FROM unnest(ids) AS v (id), LATERAL (SELECT * FROM extent WHERE version_id = v.id OFFSET 0) e ORDER BY 1);
+            FROM unnest(ids) AS v (id), LATERAL (SELECT * FROM extent WHERE same(version_id, v.id) OFFSET 0) e ORDER BY 1);
         IF wanted = held THEN
             RETURN true;
         END IF;
@@ -26,7 +26,7 @@ $$;
 CREATE OR REPLACE FUNCTION folder_keys(the_bucket uuid, prefix text, most integer) RETURNS SETOF text
 LANGUAGE sql STABLE AS $$
     SELECT key FROM version
-    WHERE bucket_id = the_bucket AND is_latest AND NOT is_marker AND key >= prefix AND key < left(prefix, -1) || '0'
+    WHERE same(bucket_id, the_bucket) AND is_latest AND NOT is_marker AND key_within(key, prefix, left(prefix, -1) || '0')
     ORDER BY key LIMIT most
 $$;
 
@@ -39,7 +39,7 @@ DECLARE
     made commit_outcome;
     removed commit_outcome;
 BEGIN
-    SELECT * INTO STRICT old FROM version WHERE id = (one ->> 'source')::uuid;
+    SELECT * INTO STRICT old FROM version WHERE same(id, (one ->> 'source')::uuid);
     body := body || jsonb_build_object(
         'size', old.size, 'etag', old.etag, 'checksums', old.checksums, 'parts', old.parts,
         'headers', old.headers, 'metadata', old.metadata, 'tags', old.tags,
@@ -47,7 +47,7 @@ BEGIN
         'encryption', CASE WHEN one #> '{encryption,key_version}' > old.encryption -> 'key_version'
                            THEN one -> 'encryption' ELSE old.encryption END,
         'extents', to_jsonb(ARRAY(SELECT jsonb_build_array(segment_id, "offset", record_size, skip, length)
-                                  FROM extent WHERE version_id = old.id ORDER BY position)));
+                                  FROM extent WHERE same(version_id, old.id) ORDER BY position)));
     IF old.tiering ->> 'copy' IS NULL OR body -> 'extents' <> '[]' THEN
         PERFORM require_extents(old.id, body -> 'extents', coalesce((old.encryption ->> 'stored_size')::bigint, old.size));
     END IF;

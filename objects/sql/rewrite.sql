@@ -134,7 +134,8 @@ BEGIN
         'from', to_jsonb(moved_from), 'to', to_jsonb(moved_to)));
     UPDATE extent e SET segment_id = target, "offset" = moved.to_offset
       FROM unnest(moved_segments, moved_from, moved_to) AS moved (segment_id, at, to_offset)
-     WHERE e.segment_id = moved.segment_id AND e."offset" = moved.at;
+     WHERE e.segment_id = moved.segment_id AND e."offset" = moved.at
+       AND coalesce(e.segment_id = moved.segment_id, false);
     PERFORM segments_stored(ARRAY[target]);
     FOREACH source IN ARRAY ARRAY(SELECT unnest(sources) AS id ORDER BY id) LOOP
         PERFORM bury(source, grace, target);

@@ -12,7 +12,7 @@ DECLARE
     result commit_outcome;
 BEGIN
     result.outcome := 'precondition';
-    SELECT * INTO old FROM version WHERE id = (body ->> 'version_id')::uuid;
+    SELECT * INTO old FROM version WHERE same(id, (body ->> 'version_id')::uuid);
     IF NOT FOUND OR body -> 'expected' <> jsonb_build_object(
         'storage_class', old.storage_class, 'storage_policy', old.storage_policy, 'tiering', old.tiering
     ) OR body ? 'data_key_id' AND body ->> 'data_key_id' IS DISTINCT FROM old.encryption ->> 'id' THEN
@@ -49,17 +49,17 @@ BEGIN
     END IF;
     UPDATE version
     SET storage_class = moved.storage_class, storage_policy = moved.storage_policy, tiering = moved.tiering
-    WHERE id = old.id;
+    WHERE same(id, old.id);
     IF body ? 'transfer' THEN
         body := body - 'transfer'
             || jsonb_build_object('extents', adopt_extents((body ->> 'transfer')::uuid, old.id));
     ELSIF body ? 'extents' THEN
-        DELETE FROM extent WHERE version_id = old.id;
+        DELETE FROM extent WHERE same(version_id, old.id);
         PERFORM add_extents(old.id, NULL, body -> 'extents');
     END IF;
     IF moved.tiering ->> 'copy' IS NULL
        AND coalesce((old.encryption ->> 'stored_size')::bigint, old.size)
-           <> (SELECT coalesce(sum(length), 0) FROM extent WHERE version_id = old.id) THEN
+           <> (SELECT coalesce(sum(length), 0) FROM extent WHERE same(version_id, old.id)) THEN
         RAISE check_violation USING MESSAGE = format('the move would lose data of version %s', old.id);
     END IF;
     IF moved.tiering ? 'copy' THEN

@@ -26,7 +26,9 @@ $$;
 
 CREATE OR REPLACE FUNCTION drop_parts(ids uuid[]) RETURNS void LANGUAGE plpgsql AS $$
 BEGIN
-    DELETE FROM extent WHERE part_id = ANY (ids);
+    FOR place IN 1 .. coalesce(cardinality(ids), 0) BY 200 LOOP
+        DELETE FROM extent WHERE among(part_id, ids[place : place + 199]);
+    END LOOP;
     DELETE FROM part WHERE id = ANY (ids);
 END
 $$;
@@ -124,10 +126,10 @@ BEGIN
     FOR placed IN
         SELECT e.id, row_number() OVER (ORDER BY p.place, e.position) - 1 AS position
         FROM unnest(listed) WITH ORDINALITY AS p (id, place),
-             LATERAL (SELECT * FROM extent WHERE part_id = p.id OFFSET 0) e
+             LATERAL (SELECT * FROM extent WHERE same(part_id, p.id) OFFSET 0) e
     LOOP
         UPDATE extent SET version_id = made.id, part_id = NULL, position = placed.position
-        WHERE id = placed.id;
+        WHERE same(id, placed.id);
     END LOOP;
     PERFORM drop_parts(ARRAY(SELECT id FROM part WHERE upload_id = the_upload));
     UPDATE upload SET state = 'completed', completed = body -> 'completed',
@@ -135,7 +137,7 @@ BEGIN
     WHERE id = the_upload;
     SELECT coalesce(jsonb_agg(
         jsonb_build_array(segment_id, "offset", record_size, skip, length) ORDER BY position), '[]')
-    INTO extents FROM extent WHERE version_id = made.id;
+    INTO extents FROM extent WHERE same(version_id, made.id);
     PERFORM require_extents(the_upload, extents, coalesce((made.encryption ->> 'stored_size')::bigint, made.size));
     INSERT INTO change (kind, bucket_id, key, seq, body) VALUES (
         'complete', made.bucket_id, made.key, result.seq,

@@ -1,16 +1,19 @@
 -- One commit row of each kind that concerns a single key. Called by commit_versions with the key locked,
 -- the bucket locked shared and the decision re-checked; never by anybody else.
 
+-- The first migrations run this file before rechecks.sql exists.
+SET LOCAL check_function_bodies = off;
+
 -- The newest version of a key, marker or not; all NULL when there is none.
 CREATE OR REPLACE FUNCTION newest_version(the_bucket uuid, the_key text) RETURNS version
 LANGUAGE sql STABLE AS $$
-    SELECT * FROM version WHERE bucket_id = the_bucket AND key = the_key ORDER BY rank LIMIT 1
+    SELECT * FROM version WHERE same(bucket_id, the_bucket) AND same(key, the_key) ORDER BY rank LIMIT 1
 $$;
 
 -- The null version of a key. The planner inlines this; see lookup.sql for the form of probes.
 CREATE OR REPLACE FUNCTION null_version(the_bucket uuid, the_key text) RETURNS SETOF version
 LANGUAGE sql STABLE AS $$
-    SELECT * FROM version WHERE bucket_id = the_bucket AND key = the_key AND is_null LIMIT 1
+    SELECT * FROM version WHERE same(bucket_id, the_bucket) AND same(key, the_key) AND is_null LIMIT 1
 $$;
 
 -- Why a write may not follow `old`; NULL when it may. `conditions`: match, none_match (arrays of etags or
@@ -80,10 +83,10 @@ DECLARE
 BEGIN
     DELETE FROM row_digest WHERE kind = 'version' AND key = the_id::text RETURNING digest INTO known;
     IF FOUND THEN  -- an older page may hide its lock
-        PERFORM refuse_outdated('version', known <> digest_of('version', v)) FROM version v WHERE id = the_id;
+        PERFORM refuse_outdated('version', known <> digest_of('version', v)) FROM version v WHERE same(id, the_id);
     END IF;
-    DELETE FROM extent WHERE version_id = the_id;
-    DELETE FROM version WHERE id = the_id;
+    DELETE FROM extent WHERE same(version_id, the_id);
+    DELETE FROM version WHERE same(id, the_id);
 END
 $$;
 
@@ -108,7 +111,7 @@ BEGIN
         END IF;
     END IF;
     IF NOT (with_null AND old.is_null) THEN
-        UPDATE version SET is_latest = false, superseded_at = moment WHERE id = old.id;
+        UPDATE version SET is_latest = false, superseded_at = moment WHERE same(id, old.id);
     END IF;
     IF NOT old.is_marker THEN
         so_far.objects := so_far.objects - 1;
@@ -222,7 +225,7 @@ BEGIN
     ELSE
         -- The null version is not found under the id it has inside.
         SELECT * INTO old FROM version
-        WHERE id = the_id AND (bucket_id = the_bucket AND key = the_key AND NOT is_null) IS TRUE;
+        WHERE same(id, the_id) AND (bucket_id = the_bucket AND key = the_key AND NOT is_null) IS TRUE;
     END IF;
     result.outcome := judge_delete(conditions, old);
     IF result.outcome IS NOT NULL THEN
@@ -267,8 +270,8 @@ BEGIN
     IF old.is_latest THEN
         SELECT * INTO risen FROM newest_version(old.bucket_id, old.key);
         IF risen.id IS NOT NULL THEN
-            UPDATE version SET is_latest = true, superseded_at = NULL WHERE id = risen.id;
-            PERFORM record_digest('superseded', risen.id::text, concat(extract(epoch FROM risen.superseded_at)));
+            UPDATE version SET is_latest = true, superseded_at = NULL WHERE same(id, risen.id);
+            PERFORM record_digest('superseded', risen.id::text, old.id::text);
         END IF;
         result.objects := coalesce(NOT risen.is_marker, false)::integer - (NOT old.is_marker)::integer;
     END IF;
@@ -307,7 +310,7 @@ BEGIN
     ELSIF body ->> 'version_id' IS NULL THEN
         SELECT * INTO old FROM null_version(the_bucket, the_key);
     ELSE
-        SELECT * INTO old FROM version WHERE id = (body ->> 'version_id')::uuid
+        SELECT * INTO old FROM version WHERE same(id, (body ->> 'version_id')::uuid)
             AND (bucket_id = the_bucket AND key = the_key AND NOT is_null) IS TRUE;
     END IF;
     IF old.id IS NULL OR old.is_marker THEN
@@ -354,7 +357,7 @@ BEGIN
         encryption = coalesce(wanted -> 'encryption', encryption),
         replication = CASE WHEN wanted ? 'replication' THEN wanted ->> 'replication'
                       ELSE replication END
-    WHERE id = old.id;
+    WHERE same(id, old.id);
     PERFORM set_config('objstore.bypass_governance', '', true);
     INSERT INTO change (kind, bucket_id, key, seq, body, former) VALUES (
         'amend', the_bucket, the_key, result.seq,

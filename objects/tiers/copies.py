@@ -45,7 +45,7 @@ _DELETABLE = """
            SELECT c.body #>> '{row,id}' FROM change c
             WHERE c.xid >= (SELECT journal_covers()) AND c.body ->> 'table' = 'remote_copy')
        AND r.id::text IS DISTINCT FROM
-           (SELECT tiering ->> 'copy' FROM version WHERE id = r.version_id)
+           (SELECT tiering ->> 'copy' FROM version WHERE same(id, r.version_id))
        AND NOT EXISTS (
            SELECT FROM version WHERE tiering ? 'copy' AND tiering ->> 'copy' = r.id::text)
      ORDER BY r.id LIMIT 100

@@ -22,7 +22,7 @@ from storage_nodes.read.remote import SPAN_BYTES
 from storage_nodes.read.stream import Stream as DriveStream
 
 _LENGTH = attrgetter("length")
-_WHERE = "SELECT tiering ->> 'copy', locate(id) FROM version WHERE id = %s"
+_WHERE = "SELECT tiering ->> 'copy', locate(id) FROM version WHERE same(id, %s)"
 _LOST = "SELECT lost_ranges FROM segment WHERE id = %s AND lost_ranges IS NOT NULL"
 _COPY = "SELECT chunk_bytes, tier_id FROM remote_copy WHERE id = %s"
 # Makes `scrub_remote` take the copy in its next pass.

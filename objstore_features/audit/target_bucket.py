@@ -22,7 +22,8 @@ from objstore_features.audit.models import Trail
 _FILES = """
 SELECT key, array_agg(CASE WHEN is_null THEN 'null' ELSE replace(id::text, '-', '') END
                       ORDER BY rank DESC)
-  FROM version WHERE bucket_id = %s AND key > %s AND key < %s GROUP BY key ORDER BY key LIMIT 16
+  FROM version WHERE same(bucket_id, %s) AND key > %s AND key < %s GROUP BY key
+    ORDER BY key LIMIT 16
 """
 
 

@@ -16,7 +16,7 @@ from objstore_features.iceberg.warehouse import Warehouse
 
 log = logging.getLogger(__name__)
 
-_CURRENT = "FROM version WHERE bucket_id = %s AND is_latest AND NOT is_marker"
+_CURRENT = "FROM version WHERE same(bucket_id, %s) AND is_latest AND NOT is_marker"
 # A time has whole seconds. An id begins with the millisecond at which it was made.
 _OLDEST_METADATA = f"""
 SELECT key, last_modified, coalesce(source_id, id) {_CURRENT}

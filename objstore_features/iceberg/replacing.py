@@ -21,7 +21,7 @@ from objstore_features.iceberg.warehouse import Warehouse
 # A version's id begins with the millisecond at which it was made.
 _CONTENTS = """
 SELECT key, coalesce(source_id, id) >= %s FROM version
- WHERE bucket_id = %s AND is_latest AND NOT is_marker AND key > %s AND key < %s LIMIT %s
+ WHERE same(bucket_id, %s) AND is_latest AND NOT is_marker AND key > %s AND key < %s LIMIT %s
 """
 
 

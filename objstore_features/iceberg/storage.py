@@ -31,7 +31,8 @@ _OBJECTS = """
 SELECT to_char(pg_postmaster_start_time() AT TIME ZONE 'UTC', 'YYYYMMDD"T"HH24MISSUS'), (
     SELECT json_agg(json_build_array(key, metadata ->> 'counter') ORDER BY key DESC)::text
       FROM version
-     WHERE bucket_id = %s AND is_latest AND NOT is_marker AND key > %s AND key < %s AND key LIKE %s)
+     WHERE same(bucket_id, %s) AND is_latest AND NOT is_marker
+     AND key > %s AND key < %s AND key LIKE %s)
 """
 _CACHED = 8
 _decoded: OrderedDict[tuple[UUID, UUID], State] = OrderedDict()

@@ -22,7 +22,8 @@ SELECT key, rank, id, is_null, is_latest, is_marker, size, last_modified, etag, 
        tiering ->> 'level', CASE WHEN storage_class = 'INTELLIGENT_TIERING' THEN (
            SELECT last_read FROM object_access WHERE version_id = version.id) END
   FROM version
- WHERE bucket_id = %(bucket)s AND key < coalesce(%(upper)s, end_of_keys()) AND {} LIMIT %(most)s
+ WHERE same(bucket_id, %(bucket)s) AND key < coalesce(%(upper)s, end_of_keys())
+   AND {} LIMIT %(most)s
 """
 _ALL = _PAGE.format("(key, rank) > (%(key)s, %(rank)s) ORDER BY key, rank")
 _CURRENT = _PAGE.format("is_latest AND NOT is_marker AND key >= %(key)s ORDER BY key")

@@ -34,7 +34,8 @@ from objstore_features.namespace.transport import calls
 _UNLISTED_FOR = timedelta(minutes=1)
 _RESOLVE = "objstore namespace resolve"
 _LOCKED = """
-SELECT key FROM version WHERE bucket_id = %(bucket)s AND (lock_hold OR retention_holds(lock_until))
+SELECT key FROM version WHERE same(bucket_id, %(bucket)s)
+  AND (lock_hold OR retention_holds(lock_until))
    AND (%(only)s::uuid[] IS NULL OR id = ANY (%(only)s)) LIMIT 1
 """
 

@@ -2032,16 +2032,19 @@ $$;
 -- One commit row of each kind that concerns a single key. Called by commit_versions with the key locked,
 -- the bucket locked shared and the decision re-checked; never by anybody else.
 
+-- The first migrations run this file before rechecks.sql exists.
+SET LOCAL check_function_bodies = off;
+
 -- The newest version of a key, marker or not; all NULL when there is none.
 CREATE OR REPLACE FUNCTION newest_version(the_bucket uuid, the_key text) RETURNS version
 LANGUAGE sql STABLE AS $$
-    SELECT * FROM version WHERE bucket_id = the_bucket AND key = the_key ORDER BY rank LIMIT 1
+    SELECT * FROM version WHERE same(bucket_id, the_bucket) AND same(key, the_key) ORDER BY rank LIMIT 1
 $$;
 
 -- The null version of a key. The planner inlines this; see lookup.sql for the form of probes.
 CREATE OR REPLACE FUNCTION null_version(the_bucket uuid, the_key text) RETURNS SETOF version
 LANGUAGE sql STABLE AS $$
-    SELECT * FROM version WHERE bucket_id = the_bucket AND key = the_key AND is_null LIMIT 1
+    SELECT * FROM version WHERE same(bucket_id, the_bucket) AND same(key, the_key) AND is_null LIMIT 1
 $$;
 
 -- Why a write may not follow `old`; NULL when it may. `conditions`: match, none_match (arrays of etags or
@@ -2111,10 +2114,10 @@ DECLARE
 BEGIN
     DELETE FROM row_digest WHERE kind = 'version' AND key = the_id::text RETURNING digest INTO known;
     IF FOUND THEN  -- an older page may hide its lock
-        PERFORM refuse_outdated('version', known <> digest_of('version', v)) FROM version v WHERE id = the_id;
+        PERFORM refuse_outdated('version', known <> digest_of('version', v)) FROM version v WHERE same(id, the_id);
     END IF;
-    DELETE FROM extent WHERE version_id = the_id;
-    DELETE FROM version WHERE id = the_id;
+    DELETE FROM extent WHERE same(version_id, the_id);
+    DELETE FROM version WHERE same(id, the_id);
 END
 $$;
 
@@ -2139,7 +2142,7 @@ BEGIN
         END IF;
     END IF;
     IF NOT (with_null AND old.is_null) THEN
-        UPDATE version SET is_latest = false, superseded_at = moment WHERE id = old.id;
+        UPDATE version SET is_latest = false, superseded_at = moment WHERE same(id, old.id);
     END IF;
     IF NOT old.is_marker THEN
         so_far.objects := so_far.objects - 1;
@@ -2253,7 +2256,7 @@ BEGIN
     ELSE
         -- The null version is not found under the id it has inside.
         SELECT * INTO old FROM version
-        WHERE id = the_id AND (bucket_id = the_bucket AND key = the_key AND NOT is_null) IS TRUE;
+        WHERE same(id, the_id) AND (bucket_id = the_bucket AND key = the_key AND NOT is_null) IS TRUE;
     END IF;
     result.outcome := judge_delete(conditions, old);
     IF result.outcome IS NOT NULL THEN
@@ -2298,8 +2301,8 @@ BEGIN
     IF old.is_latest THEN
         SELECT * INTO risen FROM newest_version(old.bucket_id, old.key);
         IF risen.id IS NOT NULL THEN
-            UPDATE version SET is_latest = true, superseded_at = NULL WHERE id = risen.id;
-            PERFORM record_digest('superseded', risen.id::text, concat(extract(epoch FROM risen.superseded_at)));
+            UPDATE version SET is_latest = true, superseded_at = NULL WHERE same(id, risen.id);
+            PERFORM record_digest('superseded', risen.id::text, old.id::text);
         END IF;
         result.objects := coalesce(NOT risen.is_marker, false)::integer - (NOT old.is_marker)::integer;
     END IF;
@@ -2338,7 +2341,7 @@ BEGIN
     ELSIF body ->> 'version_id' IS NULL THEN
         SELECT * INTO old FROM null_version(the_bucket, the_key);
     ELSE
-        SELECT * INTO old FROM version WHERE id = (body ->> 'version_id')::uuid
+        SELECT * INTO old FROM version WHERE same(id, (body ->> 'version_id')::uuid)
             AND (bucket_id = the_bucket AND key = the_key AND NOT is_null) IS TRUE;
     END IF;
     IF old.id IS NULL OR old.is_marker THEN
@@ -2385,7 +2388,7 @@ BEGIN
         encryption = coalesce(wanted -> 'encryption', encryption),
         replication = CASE WHEN wanted ? 'replication' THEN wanted ->> 'replication'
                       ELSE replication END
-    WHERE id = old.id;
+    WHERE same(id, old.id);
     PERFORM set_config('objstore.bypass_governance', '', true);
     INSERT INTO change (kind, bucket_id, key, seq, body, former) VALUES (
         'amend', the_bucket, the_key, result.seq,
@@ -2423,7 +2426,9 @@ $$;
 
 CREATE OR REPLACE FUNCTION drop_parts(ids uuid[]) RETURNS void LANGUAGE plpgsql AS $$
 BEGIN
-    DELETE FROM extent WHERE part_id = ANY (ids);
+    FOR place IN 1 .. coalesce(cardinality(ids), 0) BY 200 LOOP
+        DELETE FROM extent WHERE among(part_id, ids[place : place + 199]);
+    END LOOP;
     DELETE FROM part WHERE id = ANY (ids);
 END
 $$;
@@ -2521,10 +2526,10 @@ BEGIN
     FOR placed IN
         SELECT e.id, row_number() OVER (ORDER BY p.place, e.position) - 1 AS position
         FROM unnest(listed) WITH ORDINALITY AS p (id, place),
-             LATERAL (SELECT * FROM extent WHERE part_id = p.id OFFSET 0) e
+             LATERAL (SELECT * FROM extent WHERE same(part_id, p.id) OFFSET 0) e
     LOOP
         UPDATE extent SET version_id = made.id, part_id = NULL, position = placed.position
-        WHERE id = placed.id;
+        WHERE same(id, placed.id);
     END LOOP;
     PERFORM drop_parts(ARRAY(SELECT id FROM part WHERE upload_id = the_upload));
     UPDATE upload SET state = 'completed', completed = body -> 'completed',
@@ -2532,7 +2537,7 @@ BEGIN
     WHERE id = the_upload;
     SELECT coalesce(jsonb_agg(
         jsonb_build_array(segment_id, "offset", record_size, skip, length) ORDER BY position), '[]')
-    INTO extents FROM extent WHERE version_id = made.id;
+    INTO extents FROM extent WHERE same(version_id, made.id);
     PERFORM require_extents(the_upload, extents, coalesce((made.encryption ->> 'stored_size')::bigint, made.size));
     INSERT INTO change (kind, bucket_id, key, seq, body) VALUES (
         'complete', made.bucket_id, made.key, result.seq,
@@ -2856,7 +2861,7 @@ BEGIN
             WITH asked AS MATERIALIZED (
                 SELECT r.*, r.decision + 1 AS d, versionings[r.decision + 1] AS versioning,
                        (SELECT o.id FROM version o
-                        WHERE o.bucket_id = r.bucket_id AND o.key = r.key LIMIT 1) AS old_id
+                        WHERE same(o.bucket_id, r.bucket_id) AND same(o.key, r.key) LIMIT 1) AS old_id
                 FROM ROWS FROM (
                     jsonb_to_recordset(items)
                         AS (kind text, decision integer, conditions jsonb, repeated boolean, stored jsonb,
@@ -2870,9 +2875,11 @@ BEGIN
                 -- By arrays, not joins: planned while the table is empty, a join walks all of it for ever.
                 DELETE FROM version v
                 WHERE v.id = ANY (ARRAY(SELECT a.old_id FROM asked a WHERE a.versioning = ''))
+                  AND coalesce(v.id = ANY (ARRAY(SELECT a.old_id FROM asked a WHERE a.versioning = '')), false)
                 RETURNING v.id, v.size, v.last_modified
             ), unplaced AS (
                 DELETE FROM extent e WHERE e.version_id = ANY (ARRAY(SELECT g.id FROM gone g))
+                  AND coalesce(e.version_id = ANY (ARRAY(SELECT g.id FROM gone g)), false)
             ), made AS MATERIALIZED (
                 SELECT a.*, nextval('version_seq') AS seq, a.versioning <> 'Enabled' AS of_null,
                        bodies -> a.ordinality::integer - 1 AS body,
@@ -2933,7 +2940,7 @@ BEGIN
             WITH asked AS MATERIALIZED (
                 SELECT r.ordinality, r.decision, r.context, (
                     SELECT o.id FROM version o
-                    WHERE o.bucket_id = r.bucket_id AND o.key = r.key LIMIT 1) AS old_id
+                    WHERE same(o.bucket_id, r.bucket_id) AND same(o.key, r.key) LIMIT 1) AS old_id
                 FROM ROWS FROM (
                     jsonb_to_recordset(items)
                         AS (kind text, decision integer, conditions jsonb, repeated boolean, context jsonb),
@@ -2945,6 +2952,7 @@ BEGIN
                   AND NOT EXISTS (SELECT FROM namespace_mirror m WHERE m.bucket_id = r.bucket_id OFFSET 0)
             ), gone AS (
                 DELETE FROM version v WHERE v.id = ANY (ARRAY(SELECT a.old_id FROM asked a))
+                  AND coalesce(v.id = ANY (ARRAY(SELECT a.old_id FROM asked a)), false)
                 RETURNING v.id, v.bucket_id, v.key, v.size, v.is_null
             ), told AS MATERIALIZED (
                 SELECT g.*, a.context, a.ordinality AS place, a.decision + 1 AS d,
@@ -2952,6 +2960,7 @@ BEGIN
                 FROM gone g JOIN asked a ON a.old_id = g.id
             ), unplaced AS (
                 DELETE FROM extent e WHERE e.version_id = ANY (ARRAY(SELECT t.id FROM told t))
+                  AND coalesce(e.version_id = ANY (ARRAY(SELECT t.id FROM told t)), false)
             ), journaled AS (
                 INSERT INTO change (kind, bucket_id, key, seq, body, context)
                 SELECT 'delete', t.bucket_id, t.key, t.seq,
@@ -3014,7 +3023,7 @@ BEGIN
                     made := jsonb_populate_record(NULL::version, body);
                     -- newest_version, in place: a call of it costs as much as the probe.
                     SELECT * INTO old FROM version v
-                    WHERE v.bucket_id = made.bucket_id AND v.key = made.key ORDER BY v.rank LIMIT 1;
+                    WHERE same(v.bucket_id, made.bucket_id) AND same(v.key, made.key) ORDER BY v.rank LIMIT 1;
                     IF item ? 'conditions' THEN
                         result.outcome := judge_write(item -> 'conditions', old);
                     END IF;
@@ -3115,7 +3124,7 @@ BEGIN
     PERFORM reach_standby();
     RETURN QUERY
     SELECT 'done', v.id, -v.rank, v.last_modified, v.is_null, v.is_marker, 0::bigint, 0::bigint, 0::bigint
-    FROM version v WHERE v.id = the_id
+    FROM version v WHERE same(v.id, the_id)
     UNION ALL
     SELECT 'done', p.id, p.seq, p.last_modified, false, false, 0, 0, 0 FROM part p WHERE p.id = the_id
     UNION ALL
@@ -3223,7 +3232,7 @@ CREATE OR REPLACE FUNCTION %I(asked json) RETURNS TABLE (
                    ) || CASE WHEN s.lost_ranges IS NOT NULL THEN '{-1}'::integer[] END, '{}')),
                    'null'), s.stored_size)
                FROM extent e, LATERAL (SELECT * FROM segment WHERE id = e.segment_id OFFSET 0) s
-               WHERE e.version_id = v.id ORDER BY e.position LIMIT 65
+               WHERE same(e.version_id, v.id) ORDER BY e.position LIMIT 65
            ), '],['), '') || ']]' END
     FROM ROWS FROM (json_to_recordset(asked) AS (a text, b text, k json, v json))
         WITH ORDINALITY AS w (access_key, bucket, keys, versions, place)
@@ -3239,15 +3248,15 @@ END
 $make$;
 
 SELECT make_find('find_current', $$
-        SELECT * FROM version n WHERE n.bucket_id = b.id AND n.key = q.key ORDER BY n.rank LIMIT 1
+        SELECT * FROM version n WHERE same(n.bucket_id, b.id) AND same(n.key, q.key) ORDER BY n.rank LIMIT 1
 $$);
 SELECT make_find('find_any', $$
         (SELECT * FROM version n
-         WHERE q.version IS NULL AND n.bucket_id = b.id AND n.key = q.key ORDER BY n.rank LIMIT 1)
+         WHERE q.version IS NULL AND same(n.bucket_id, b.id) AND same(n.key, q.key) ORDER BY n.rank LIMIT 1)
         UNION ALL
         -- By its id alone, whatever the planner thinks of the key's index: a key may have many versions.
         (SELECT * FROM version n
-         WHERE n.id = q.version::uuid AND (n.bucket_id = b.id AND n.key = q.key AND NOT n.is_null) IS TRUE
+         WHERE same(n.id, q.version::uuid) AND (n.bucket_id = b.id AND n.key = q.key AND NOT n.is_null) IS TRUE
          OFFSET 0)
         UNION ALL
         SELECT * FROM null_version(b.id, q.key) WHERE q.version = '00000000-0000-0000-0000-000000000000'
@@ -3271,13 +3280,13 @@ CREATE OR REPLACE FUNCTION locate(the_version uuid) RETURNS text LANGUAGE sql ST
         coalesce(s.stored_size, -1)
     ) ORDER BY e.position)::text)
     FROM extent e, LATERAL (SELECT * FROM segment WHERE id = e.segment_id OFFSET 0) s
-    WHERE e.version_id = the_version
+    WHERE same(e.version_id, the_version)
 $$;
 
 -- All of what the look-up cuts short.
 CREATE OR REPLACE FUNCTION find_rest(the_version uuid) RETURNS TABLE (parts text, locations text)
 LANGUAGE sql STABLE AS $$
-    SELECT v.parts::text, locate(v.id) FROM version v WHERE v.id = the_version
+    SELECT v.parts::text, locate(v.id) FROM version v WHERE same(v.id, the_version)
 $$;
 -- The walks of listings along the index, from a key on. What a delimiter rolls up is passed by one probe.
 
@@ -3330,7 +3339,7 @@ CREATE OR REPLACE FUNCTION current_from(the_bucket uuid, start text, upper text)
     SELECT v.key, listed_time(v.last_modified, v.ordinal)::text, v.etag, v.size, v.storage_class,
            (v.checksums ->> 'algorithm') || '/' || (v.checksums ->> 'type')
     FROM version v
-    WHERE v.bucket_id = the_bucket AND v.is_latest AND NOT v.is_marker AND v.key >= start AND v.key < upper
+    WHERE same(v.bucket_id, the_bucket) AND v.is_latest AND NOT v.is_marker AND key_within(v.key, start, upper)
     ORDER BY v.key
 $$;
 
@@ -3343,7 +3352,8 @@ CREATE OR REPLACE FUNCTION versions_from(the_bucket uuid, start text, above bigi
            listed_time(v.last_modified, v.ordinal)::text, v.etag, v.size, v.storage_class,
            (v.checksums ->> 'algorithm') || '/' || (v.checksums ->> 'type')
     FROM version v
-    WHERE v.bucket_id = the_bucket AND (v.key, v.rank) > (start, above) AND v.key < upper
+    WHERE same(v.bucket_id, the_bucket) AND (v.key, v.rank) > (start, above) AND v.key < upper
+      AND coalesce(v.key >= start AND v.key < upper, false)
     ORDER BY v.key, v.rank
 $$;
 
@@ -3651,7 +3661,8 @@ BEGIN
         'from', to_jsonb(moved_from), 'to', to_jsonb(moved_to)));
     UPDATE extent e SET segment_id = target, "offset" = moved.to_offset
       FROM unnest(moved_segments, moved_from, moved_to) AS moved (segment_id, at, to_offset)
-     WHERE e.segment_id = moved.segment_id AND e."offset" = moved.at;
+     WHERE e.segment_id = moved.segment_id AND e."offset" = moved.at
+       AND coalesce(e.segment_id = moved.segment_id, false);
     PERFORM segments_stored(ARRAY[target]);
     FOREACH source IN ARRAY ARRAY(SELECT unnest(sources) AS id ORDER BY id) LOOP
         PERFORM bury(source, grace, target);
@@ -3673,16 +3684,19 @@ $$;
 -- One commit row of each kind that concerns a single key. Called by commit_versions with the key locked,
 -- the bucket locked shared and the decision re-checked; never by anybody else.
 
+-- The first migrations run this file before rechecks.sql exists.
+SET LOCAL check_function_bodies = off;
+
 -- The newest version of a key, marker or not; all NULL when there is none.
 CREATE OR REPLACE FUNCTION newest_version(the_bucket uuid, the_key text) RETURNS version
 LANGUAGE sql STABLE AS $$
-    SELECT * FROM version WHERE bucket_id = the_bucket AND key = the_key ORDER BY rank LIMIT 1
+    SELECT * FROM version WHERE same(bucket_id, the_bucket) AND same(key, the_key) ORDER BY rank LIMIT 1
 $$;
 
 -- The null version of a key. The planner inlines this; see lookup.sql for the form of probes.
 CREATE OR REPLACE FUNCTION null_version(the_bucket uuid, the_key text) RETURNS SETOF version
 LANGUAGE sql STABLE AS $$
-    SELECT * FROM version WHERE bucket_id = the_bucket AND key = the_key AND is_null LIMIT 1
+    SELECT * FROM version WHERE same(bucket_id, the_bucket) AND same(key, the_key) AND is_null LIMIT 1
 $$;
 
 -- Why a write may not follow `old`; NULL when it may. `conditions`: match, none_match (arrays of etags or
@@ -3752,10 +3766,10 @@ DECLARE
 BEGIN
     DELETE FROM row_digest WHERE kind = 'version' AND key = the_id::text RETURNING digest INTO known;
     IF FOUND THEN  -- an older page may hide its lock
-        PERFORM refuse_outdated('version', known <> digest_of('version', v)) FROM version v WHERE id = the_id;
+        PERFORM refuse_outdated('version', known <> digest_of('version', v)) FROM version v WHERE same(id, the_id);
     END IF;
-    DELETE FROM extent WHERE version_id = the_id;
-    DELETE FROM version WHERE id = the_id;
+    DELETE FROM extent WHERE same(version_id, the_id);
+    DELETE FROM version WHERE same(id, the_id);
 END
 $$;
 
@@ -3780,7 +3794,7 @@ BEGIN
         END IF;
     END IF;
     IF NOT (with_null AND old.is_null) THEN
-        UPDATE version SET is_latest = false, superseded_at = moment WHERE id = old.id;
+        UPDATE version SET is_latest = false, superseded_at = moment WHERE same(id, old.id);
     END IF;
     IF NOT old.is_marker THEN
         so_far.objects := so_far.objects - 1;
@@ -3894,7 +3908,7 @@ BEGIN
     ELSE
         -- The null version is not found under the id it has inside.
         SELECT * INTO old FROM version
-        WHERE id = the_id AND (bucket_id = the_bucket AND key = the_key AND NOT is_null) IS TRUE;
+        WHERE same(id, the_id) AND (bucket_id = the_bucket AND key = the_key AND NOT is_null) IS TRUE;
     END IF;
     result.outcome := judge_delete(conditions, old);
     IF result.outcome IS NOT NULL THEN
@@ -3939,8 +3953,8 @@ BEGIN
     IF old.is_latest THEN
         SELECT * INTO risen FROM newest_version(old.bucket_id, old.key);
         IF risen.id IS NOT NULL THEN
-            UPDATE version SET is_latest = true, superseded_at = NULL WHERE id = risen.id;
-            PERFORM record_digest('superseded', risen.id::text, concat(extract(epoch FROM risen.superseded_at)));
+            UPDATE version SET is_latest = true, superseded_at = NULL WHERE same(id, risen.id);
+            PERFORM record_digest('superseded', risen.id::text, old.id::text);
         END IF;
         result.objects := coalesce(NOT risen.is_marker, false)::integer - (NOT old.is_marker)::integer;
     END IF;
@@ -3979,7 +3993,7 @@ BEGIN
     ELSIF body ->> 'version_id' IS NULL THEN
         SELECT * INTO old FROM null_version(the_bucket, the_key);
     ELSE
-        SELECT * INTO old FROM version WHERE id = (body ->> 'version_id')::uuid
+        SELECT * INTO old FROM version WHERE same(id, (body ->> 'version_id')::uuid)
             AND (bucket_id = the_bucket AND key = the_key AND NOT is_null) IS TRUE;
     END IF;
     IF old.id IS NULL OR old.is_marker THEN
@@ -4026,7 +4040,7 @@ BEGIN
         encryption = coalesce(wanted -> 'encryption', encryption),
         replication = CASE WHEN wanted ? 'replication' THEN wanted ->> 'replication'
                       ELSE replication END
-    WHERE id = old.id;
+    WHERE same(id, old.id);
     PERFORM set_config('objstore.bypass_governance', '', true);
     INSERT INTO change (kind, bucket_id, key, seq, body, former) VALUES (
         'amend', the_bucket, the_key, result.seq,
@@ -4064,7 +4078,9 @@ $$;
 
 CREATE OR REPLACE FUNCTION drop_parts(ids uuid[]) RETURNS void LANGUAGE plpgsql AS $$
 BEGIN
-    DELETE FROM extent WHERE part_id = ANY (ids);
+    FOR place IN 1 .. coalesce(cardinality(ids), 0) BY 200 LOOP
+        DELETE FROM extent WHERE among(part_id, ids[place : place + 199]);
+    END LOOP;
     DELETE FROM part WHERE id = ANY (ids);
 END
 $$;
@@ -4162,10 +4178,10 @@ BEGIN
     FOR placed IN
         SELECT e.id, row_number() OVER (ORDER BY p.place, e.position) - 1 AS position
         FROM unnest(listed) WITH ORDINALITY AS p (id, place),
-             LATERAL (SELECT * FROM extent WHERE part_id = p.id OFFSET 0) e
+             LATERAL (SELECT * FROM extent WHERE same(part_id, p.id) OFFSET 0) e
     LOOP
         UPDATE extent SET version_id = made.id, part_id = NULL, position = placed.position
-        WHERE id = placed.id;
+        WHERE same(id, placed.id);
     END LOOP;
     PERFORM drop_parts(ARRAY(SELECT id FROM part WHERE upload_id = the_upload));
     UPDATE upload SET state = 'completed', completed = body -> 'completed',
@@ -4173,7 +4189,7 @@ BEGIN
     WHERE id = the_upload;
     SELECT coalesce(jsonb_agg(
         jsonb_build_array(segment_id, "offset", record_size, skip, length) ORDER BY position), '[]')
-    INTO extents FROM extent WHERE version_id = made.id;
+    INTO extents FROM extent WHERE same(version_id, made.id);
     PERFORM require_extents(the_upload, extents, coalesce((made.encryption ->> 'stored_size')::bigint, made.size));
     INSERT INTO change (kind, bucket_id, key, seq, body) VALUES (
         'complete', made.bucket_id, made.key, result.seq,
@@ -4497,7 +4513,7 @@ BEGIN
             WITH asked AS MATERIALIZED (
                 SELECT r.*, r.decision + 1 AS d, versionings[r.decision + 1] AS versioning,
                        (SELECT o.id FROM version o
-                        WHERE o.bucket_id = r.bucket_id AND o.key = r.key LIMIT 1) AS old_id
+                        WHERE same(o.bucket_id, r.bucket_id) AND same(o.key, r.key) LIMIT 1) AS old_id
                 FROM ROWS FROM (
                     jsonb_to_recordset(items)
                         AS (kind text, decision integer, conditions jsonb, repeated boolean, stored jsonb,
@@ -4511,9 +4527,11 @@ BEGIN
                 -- By arrays, not joins: planned while the table is empty, a join walks all of it for ever.
                 DELETE FROM version v
                 WHERE v.id = ANY (ARRAY(SELECT a.old_id FROM asked a WHERE a.versioning = ''))
+                  AND coalesce(v.id = ANY (ARRAY(SELECT a.old_id FROM asked a WHERE a.versioning = '')), false)
                 RETURNING v.id, v.size, v.last_modified
             ), unplaced AS (
                 DELETE FROM extent e WHERE e.version_id = ANY (ARRAY(SELECT g.id FROM gone g))
+                  AND coalesce(e.version_id = ANY (ARRAY(SELECT g.id FROM gone g)), false)
             ), made AS MATERIALIZED (
                 SELECT a.*, nextval('version_seq') AS seq, a.versioning <> 'Enabled' AS of_null,
                        bodies -> a.ordinality::integer - 1 AS body,
@@ -4574,7 +4592,7 @@ BEGIN
             WITH asked AS MATERIALIZED (
                 SELECT r.ordinality, r.decision, r.context, (
                     SELECT o.id FROM version o
-                    WHERE o.bucket_id = r.bucket_id AND o.key = r.key LIMIT 1) AS old_id
+                    WHERE same(o.bucket_id, r.bucket_id) AND same(o.key, r.key) LIMIT 1) AS old_id
                 FROM ROWS FROM (
                     jsonb_to_recordset(items)
                         AS (kind text, decision integer, conditions jsonb, repeated boolean, context jsonb),
@@ -4586,6 +4604,7 @@ BEGIN
                   AND NOT EXISTS (SELECT FROM namespace_mirror m WHERE m.bucket_id = r.bucket_id OFFSET 0)
             ), gone AS (
                 DELETE FROM version v WHERE v.id = ANY (ARRAY(SELECT a.old_id FROM asked a))
+                  AND coalesce(v.id = ANY (ARRAY(SELECT a.old_id FROM asked a)), false)
                 RETURNING v.id, v.bucket_id, v.key, v.size, v.is_null
             ), told AS MATERIALIZED (
                 SELECT g.*, a.context, a.ordinality AS place, a.decision + 1 AS d,
@@ -4593,6 +4612,7 @@ BEGIN
                 FROM gone g JOIN asked a ON a.old_id = g.id
             ), unplaced AS (
                 DELETE FROM extent e WHERE e.version_id = ANY (ARRAY(SELECT t.id FROM told t))
+                  AND coalesce(e.version_id = ANY (ARRAY(SELECT t.id FROM told t)), false)
             ), journaled AS (
                 INSERT INTO change (kind, bucket_id, key, seq, body, context)
                 SELECT 'delete', t.bucket_id, t.key, t.seq,
@@ -4655,7 +4675,7 @@ BEGIN
                     made := jsonb_populate_record(NULL::version, body);
                     -- newest_version, in place: a call of it costs as much as the probe.
                     SELECT * INTO old FROM version v
-                    WHERE v.bucket_id = made.bucket_id AND v.key = made.key ORDER BY v.rank LIMIT 1;
+                    WHERE same(v.bucket_id, made.bucket_id) AND same(v.key, made.key) ORDER BY v.rank LIMIT 1;
                     IF item ? 'conditions' THEN
                         result.outcome := judge_write(item -> 'conditions', old);
                     END IF;
@@ -4756,7 +4776,7 @@ BEGIN
     PERFORM reach_standby();
     RETURN QUERY
     SELECT 'done', v.id, -v.rank, v.last_modified, v.is_null, v.is_marker, 0::bigint, 0::bigint, 0::bigint
-    FROM version v WHERE v.id = the_id
+    FROM version v WHERE same(v.id, the_id)
     UNION ALL
     SELECT 'done', p.id, p.seq, p.last_modified, false, false, 0, 0, 0 FROM part p WHERE p.id = the_id
     UNION ALL
@@ -4864,7 +4884,7 @@ CREATE OR REPLACE FUNCTION %I(asked json) RETURNS TABLE (
                    ) || CASE WHEN s.lost_ranges IS NOT NULL THEN '{-1}'::integer[] END, '{}')),
                    'null'), s.stored_size)
                FROM extent e, LATERAL (SELECT * FROM segment WHERE id = e.segment_id OFFSET 0) s
-               WHERE e.version_id = v.id ORDER BY e.position LIMIT 65
+               WHERE same(e.version_id, v.id) ORDER BY e.position LIMIT 65
            ), '],['), '') || ']]' END
     FROM ROWS FROM (json_to_recordset(asked) AS (a text, b text, k json, v json))
         WITH ORDINALITY AS w (access_key, bucket, keys, versions, place)
@@ -4880,15 +4900,15 @@ END
 $make$;
 
 SELECT make_find('find_current', $$
-        SELECT * FROM version n WHERE n.bucket_id = b.id AND n.key = q.key ORDER BY n.rank LIMIT 1
+        SELECT * FROM version n WHERE same(n.bucket_id, b.id) AND same(n.key, q.key) ORDER BY n.rank LIMIT 1
 $$);
 SELECT make_find('find_any', $$
         (SELECT * FROM version n
-         WHERE q.version IS NULL AND n.bucket_id = b.id AND n.key = q.key ORDER BY n.rank LIMIT 1)
+         WHERE q.version IS NULL AND same(n.bucket_id, b.id) AND same(n.key, q.key) ORDER BY n.rank LIMIT 1)
         UNION ALL
         -- By its id alone, whatever the planner thinks of the key's index: a key may have many versions.
         (SELECT * FROM version n
-         WHERE n.id = q.version::uuid AND (n.bucket_id = b.id AND n.key = q.key AND NOT n.is_null) IS TRUE
+         WHERE same(n.id, q.version::uuid) AND (n.bucket_id = b.id AND n.key = q.key AND NOT n.is_null) IS TRUE
          OFFSET 0)
         UNION ALL
         SELECT * FROM null_version(b.id, q.key) WHERE q.version = '00000000-0000-0000-0000-000000000000'
@@ -4912,13 +4932,13 @@ CREATE OR REPLACE FUNCTION locate(the_version uuid) RETURNS text LANGUAGE sql ST
         coalesce(s.stored_size, -1)
     ) ORDER BY e.position)::text)
     FROM extent e, LATERAL (SELECT * FROM segment WHERE id = e.segment_id OFFSET 0) s
-    WHERE e.version_id = the_version
+    WHERE same(e.version_id, the_version)
 $$;
 
 -- All of what the look-up cuts short.
 CREATE OR REPLACE FUNCTION find_rest(the_version uuid) RETURNS TABLE (parts text, locations text)
 LANGUAGE sql STABLE AS $$
-    SELECT v.parts::text, locate(v.id) FROM version v WHERE v.id = the_version
+    SELECT v.parts::text, locate(v.id) FROM version v WHERE same(v.id, the_version)
 $$;
 
 -- migration objects.0004_catch_up
@@ -4958,7 +4978,7 @@ DECLARE
     result commit_outcome;
 BEGIN
     result.outcome := 'precondition';
-    SELECT * INTO old FROM version WHERE id = (body ->> 'version_id')::uuid;
+    SELECT * INTO old FROM version WHERE same(id, (body ->> 'version_id')::uuid);
     IF NOT FOUND OR body -> 'expected' <> jsonb_build_object(
         'storage_class', old.storage_class, 'storage_policy', old.storage_policy, 'tiering', old.tiering
     ) OR body ? 'data_key_id' AND body ->> 'data_key_id' IS DISTINCT FROM old.encryption ->> 'id' THEN
@@ -4995,17 +5015,17 @@ BEGIN
     END IF;
     UPDATE version
     SET storage_class = moved.storage_class, storage_policy = moved.storage_policy, tiering = moved.tiering
-    WHERE id = old.id;
+    WHERE same(id, old.id);
     IF body ? 'transfer' THEN
         body := body - 'transfer'
             || jsonb_build_object('extents', adopt_extents((body ->> 'transfer')::uuid, old.id));
     ELSIF body ? 'extents' THEN
-        DELETE FROM extent WHERE version_id = old.id;
+        DELETE FROM extent WHERE same(version_id, old.id);
         PERFORM add_extents(old.id, NULL, body -> 'extents');
     END IF;
     IF moved.tiering ->> 'copy' IS NULL
        AND coalesce((old.encryption ->> 'stored_size')::bigint, old.size)
-           <> (SELECT coalesce(sum(length), 0) FROM extent WHERE version_id = old.id) THEN
+           <> (SELECT coalesce(sum(length), 0) FROM extent WHERE same(version_id, old.id)) THEN
         RAISE check_violation USING MESSAGE = format('the move would lose data of version %s', old.id);
     END IF;
     IF moved.tiering ? 'copy' THEN
@@ -5334,6 +5354,9 @@ CREATE TABLE row_digest (
     digest text NOT NULL,
     changed timestamptz NOT NULL DEFAULT now(),
     PRIMARY KEY (kind, key)
+);
+CREATE TABLE row_slot (
+    table_name text COLLATE "C", slot tid, key text NOT NULL, PRIMARY KEY (table_name, slot)
 );
 
 -- migration storage_nodes.0023_segment_filled_at

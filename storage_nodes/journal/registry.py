@@ -210,6 +210,7 @@ EXEMPT = {
     "quota_bound": "A cache; the next write counts again.",
     "retired_layout": "Garbage collection finds unreferenced shards on the drives.",
     "row_digest": "It describes one database's pages.",
+    "row_slot": "It describes one database's pages.",
     "segment_account": "Counted again from the extents.",
     "segment_check": "The next scrub verifies old segments again.",
     "segment_erasure": "The erase job checks old segments again.",

@@ -9,6 +9,7 @@ from psycopg import sql
 
 from objstore_core.base.db.conninfo import Connection
 from storage_nodes.journal import schema
+from storage_nodes.journal.access_tables import IDENTITIES
 from storage_nodes.journal.registry import TABLES, Table
 
 _JOURNAL = """
@@ -38,7 +39,16 @@ DIGESTED = {
 }  # fmt: skip
 # Triggers fire in the order of their names, and `verify_digest` must see the new revision.
 _DIGEST = "CREATE TRIGGER {} ON {} FOR EACH ROW EXECUTE FUNCTION keep_digest()"
-_WITH_DIGESTS = "SELECT tgrelid::regclass::text FROM pg_trigger WHERE tgname = 'verify_digest'"
+# The tables of sql/slots.sql: those in which a wrong row would give access or another's bytes.
+SLOTTED = (
+    *IDENTITIES, "iam_session", "django_session", "tenant", "bucket", "bucket_document", "kms_key",
+    "storage_class", "remote", "remote_copy", "replication_link", "event_target", "segment",
+    "upload", "part",
+)  # fmt: skip
+_SLOT = """
+CREATE TRIGGER guard_slot AFTER INSERT OR UPDATE ON {} FOR EACH ROW EXECUTE FUNCTION guard_slot({})
+"""
+_WITH_TRIGGER = "SELECT tgrelid::regclass::text FROM pg_trigger WHERE tgname = %s"
 _CHANGED = "to_jsonb(OLD) - {0}::text[] <> to_jsonb(NEW) - {0}::text[]"
 _INSTALLED = """
 SELECT obj_description(oid, 'pg_trigger') FROM pg_trigger
@@ -58,10 +68,14 @@ def install(connection: Connection) -> None:
         if table.kind is not None:
             _install(connection, table)
     _install_digests(connection)
+    guarded = {name for (name,) in connection.execute(_WITH_TRIGGER, ["guard_slot"])}
+    for name in (one for one in SLOTTED if one not in guarded):
+        [column] = schema.primary_key(connection, name)
+        connection.execute(_SLOT.format(name, column))
 
 
 def _install_digests(connection: Connection) -> None:
-    installed = {name for (name,) in connection.execute(_WITH_DIGESTS)}
+    installed = {name for (name,) in connection.execute(_WITH_TRIGGER, ["verify_digest"])}
     for name, columns in DIGESTED.items():
         if name in installed:
             continue

@@ -1,4 +1,4 @@
-"""Digests that reveal an outdated row. The journal's registry installs their triggers."""
+"""Digests and slots that reveal a lost page. `journal.triggers` installs their triggers."""
 
 from django.db import migrations
 
@@ -9,9 +9,12 @@ CREATE TABLE row_digest (
     digest text NOT NULL,
     changed timestamptz NOT NULL DEFAULT now(),
     PRIMARY KEY (kind, key)
+);
+CREATE TABLE row_slot (
+    table_name text COLLATE "C", slot tid, key text NOT NULL, PRIMARY KEY (table_name, slot)
 )
 """
-REVERSE = "DROP FUNCTION IF EXISTS keep_digest CASCADE; DROP TABLE row_digest"
+REVERSE = "DROP FUNCTION IF EXISTS keep_digest, guard_slot CASCADE; DROP TABLE row_digest, row_slot"
 
 
 class Migration(migrations.Migration):

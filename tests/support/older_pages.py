@@ -17,3 +17,12 @@ def lost_writes(table):
     silently(f"CREATE TEMP TABLE older AS TABLE {table}")
     yield
     silently(f"DELETE FROM {table}; INSERT INTO {table} TABLE older; DROP TABLE older")
+
+
+def lose_pages(table):
+    """Give the table an empty file, while its indexes keep their entries."""
+    silently(f"""
+        CREATE TABLE empty (LIKE {table});
+        UPDATE pg_class own SET relfilenode = other.relfilenode FROM pg_class other
+         WHERE (own.relname, other.relname) IN (('{table}', 'empty'), ('empty', '{table}'))
+    """)

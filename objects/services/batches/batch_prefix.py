@@ -26,8 +26,8 @@ from objstore_core.base.errors import AccessDenied, InvalidArgument, NoSuchBucke
 
 _CURRENT = """
 SELECT key, -rank, id FROM version
-WHERE bucket_id = %(bucket)s AND is_latest AND NOT is_marker
-      AND key >= %(start)s AND key < coalesce(%(upper)s, end_of_keys())
+WHERE same(bucket_id, %(bucket)s) AND is_latest AND NOT is_marker
+      AND key_within(key, %(start)s, coalesce(%(upper)s, end_of_keys()))
 ORDER BY key LIMIT %(limit)s
 """
 _DIFFERENCES = """

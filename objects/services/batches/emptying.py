@@ -43,12 +43,12 @@ SELECT count(*) FILTER (WHERE is_latest AND NOT is_marker),
        (SELECT count(*) FROM upload WHERE bucket_id = %(bucket)s AND state = 'open'),
        count(*) > %(most)s
 FROM (SELECT is_latest, is_marker, size, lock_hold, lock_mode, lock_until FROM version
-      WHERE bucket_id = %(bucket)s ORDER BY key, rank LIMIT %(most)s + 1) v
+      WHERE same(bucket_id, %(bucket)s) ORDER BY key, rank LIMIT %(most)s + 1) v
 """
 # Backwards, a key's oldest version comes first, so a job that stops halfway uncovers no old data.
 _VERSIONS = """
 SELECT key, rank, id, is_null, is_latest, is_marker FROM version
-WHERE bucket_id = %s AND (key, rank) < (coalesce(%s, end_of_keys()), %s::bigint)
+WHERE same(bucket_id, %s) AND (key, rank) < (coalesce(%s, end_of_keys()), %s::bigint)
 ORDER BY key DESC, rank DESC LIMIT %s
 """
 _KEYS_WITH_DATA = """

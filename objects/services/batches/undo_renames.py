@@ -24,15 +24,16 @@ MAX_SEARCHED = 100_000
 _OLD_NAMES = """
 WITH nearby AS (
     (SELECT key, id, is_null, etag, size, last_modified, superseded_at FROM version
-     WHERE bucket_id = %(bucket)s AND key >= %(prefix)s AND key < %(first)s
+     WHERE same(bucket_id, %(bucket)s) AND key_within(key, %(prefix)s, %(first)s)
      ORDER BY key DESC LIMIT %(most)s)
     UNION ALL
     (SELECT key, id, is_null, etag, size, last_modified, superseded_at FROM version
-     WHERE bucket_id = %(bucket)s AND key >= %(first)s AND key < coalesce(%(upper)s, end_of_keys())
+     WHERE same(bucket_id, %(bucket)s)
+       AND key_within(key, %(first)s, coalesce(%(upper)s, end_of_keys()))
      ORDER BY key LIMIT %(most)s)
 ), added AS (
     SELECT key, etag, size, row_number() OVER (PARTITION BY etag, size ORDER BY key) AS place
-    FROM version WHERE id = ANY (%(ids)s)
+    FROM version WHERE among(id, %(ids)s)
 ), gone AS (
     SELECT old.*, n.id AS newest,
            row_number() OVER (PARTITION BY old.etag, old.size ORDER BY old.key) AS place

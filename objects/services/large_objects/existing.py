@@ -21,7 +21,7 @@ _SEGMENT_BUCKETS = "SELECT id, name FROM segment_buckets(%s)"
 _MANIFESTS = """
 SELECT key, rank, id, is_null, headers ? %(static)s, headers ->> %(dynamic)s FROM (
     SELECT key, rank, id, is_null, headers, row_number() OVER (ORDER BY key, rank) AS number
-      FROM version WHERE bucket_id = %(bucket)s AND (key, rank) > (%(key)s, %(rank)s)
+      FROM version WHERE same(bucket_id, %(bucket)s) AND (key, rank) > (%(key)s, %(rank)s)
      ORDER BY key, rank LIMIT %(page)s) page
  WHERE headers ? %(static)s OR headers ? %(dynamic)s OR number = %(page)s ORDER BY number
 """

@@ -28,7 +28,8 @@ from objstore_core.base.io import progress
 
 _EARLIER = """
     SELECT id, is_null FROM version
-     WHERE bucket_id = %s AND key = %s AND NOT is_marker AND etag = %s ORDER BY rank LIMIT 1
+     WHERE same(bucket_id, %s) AND same(key, %s) AND NOT is_marker AND etag = %s
+     ORDER BY rank LIMIT 1
 """
 
 

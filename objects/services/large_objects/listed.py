@@ -27,7 +27,8 @@ _HEADERS = """
     SELECT key, CASE WHEN is_null THEN 'null' ELSE replace(id::text, '-', '') END,
            CASE WHEN %(at)s::timestamptz IS NULL THEN is_latest
                 ELSE id = (SELECT id FROM version_at(v.bucket_id, v.key, %(at)s)) END, headers
-      FROM version v WHERE bucket_id = %(bucket)s AND key = ANY (%(keys)s) AND etag LIKE '%%-01'
+      FROM version v
+     WHERE same(bucket_id, %(bucket)s) AND key = ANY (%(keys)s) AND etag LIKE '%%-01'
 """
 
 

@@ -38,7 +38,7 @@ _STATES = {
     "transition": "c",
     "transition_noncurrent": "n",
 }
-_SAME_KEY = "FROM version o WHERE o.bucket_id = v.bucket_id AND o.key = v.key"
+_SAME_KEY = "FROM version o WHERE same(o.bucket_id, v.bucket_id) AND same(o.key, v.key)"
 _IS_WAREHOUSE = (
     "EXISTS (SELECT FROM bucket_document WHERE (bucket_id, kind) = (%(bucket)s, 'iceberg'))"
 )
@@ -65,7 +65,7 @@ _IS_DUE = f"""(
     AND (%(state)s <> 'm' OR NOT EXISTS (SELECT {_SAME_KEY} AND o.rank > v.rank OFFSET 0))
     AND (%(keep)s = 0 OR EXISTS (SELECT {_SAME_KEY} AND o.rank < v.rank OFFSET %(keep)s))
 )"""
-_OF_STATE = f"FROM version v WHERE bucket_id = %(bucket)s AND {STATE} = %(state)s AND {BY_AGE}"
+_OF_STATE = f"FROM version v WHERE same(bucket_id, %(bucket)s) AND {STATE} = %(state)s AND {BY_AGE}"
 # Two probes, because a row comparison would scan the rest of the present day.
 _NEXT_DAYS = f"""
     WITH RECURSIVE days (class, day) AS (
@@ -97,7 +97,7 @@ _PAGE = f"""
 # The last row of a page, or nulls unless it is full.
 _END = "(array_agg(place))[%(rows)s], (array_agg(key))[%(rows)s], (array_agg(rank))[%(rows)s]"
 _STILL_DUE = f"""
-    SELECT id::text FROM version v WHERE id = ANY (%(ids)s::uuid[]) AND {_IS_DUE} IS TRUE
+    SELECT id::text FROM version v WHERE among(id, %(ids)s::uuid[]) AND {_IS_DUE} IS TRUE
 """
 _UPLOADS = """
     SELECT id::text, key,

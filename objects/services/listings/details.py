@@ -28,9 +28,9 @@ SELECT asked.place, v.*
   FROM unnest(%(keys)s::text[], %(ids)s::uuid[]) WITH ORDINALITY AS asked (name, wanted, place),
   LATERAL (SELECT {COLUMNS} FROM (
       (SELECT * FROM version WHERE asked.wanted IS NULL
-          AND bucket_id = %(bucket)s AND key = asked.name ORDER BY rank LIMIT 1)
+          AND same(bucket_id, %(bucket)s) AND same(key, asked.name) ORDER BY rank LIMIT 1)
       UNION ALL
-      (SELECT * FROM version WHERE id = asked.wanted
+      (SELECT * FROM version WHERE same(id, asked.wanted)
           AND (bucket_id = %(bucket)s AND key = asked.name AND NOT is_null) IS TRUE OFFSET 0)
       UNION ALL
       SELECT * FROM null_version(%(bucket)s, asked.name) WHERE asked.wanted = %(null)s) one) v

@@ -30,7 +30,7 @@ WHERE NOT is_marker AND (superseded_at <= %s) IS NOT TRUE
 """
 _LAST_CONTENT = """
 SELECT id, is_null FROM version
-WHERE bucket_id = %s AND key = %s AND NOT is_marker ORDER BY rank LIMIT 1
+WHERE same(bucket_id, %s) AND same(key, %s) AND NOT is_marker ORDER BY rank LIMIT 1
 """
 _STATISTICS = """
 SELECT count(*) FILTER (WHERE is_latest AND NOT is_marker),
@@ -40,7 +40,8 @@ SELECT count(*) FILTER (WHERE is_latest AND NOT is_marker),
        count(*) FILTER (WHERE is_marker), min(last_modified), max(last_modified),
        count(*) > %(most)s
 FROM (SELECT is_latest, is_marker, size, last_modified FROM version
-      WHERE bucket_id = %(bucket)s AND key >= %(start)s AND key < coalesce(%(upper)s, end_of_keys())
+      WHERE same(bucket_id, %(bucket)s)
+        AND key_within(key, %(start)s, coalesce(%(upper)s, end_of_keys()))
       ORDER BY key, rank LIMIT %(most)s + 1) v
 """
 

@@ -42,8 +42,8 @@ key, id, is_latest, is_marker, is_null, size, etag, last_modified, headers::text
 tags::text, checksums::text, NULL, storage_class, storage_policy,
 json_build_object('acl', acl, 'owner_id', owner_id)::text, NULL
 """
-_CURRENT = "version WHERE bucket_id = %s AND is_latest AND NOT is_marker"
-_RANGE = f"{_CURRENT} AND key >= %s AND key < coalesce(%s, end_of_keys())"
+_CURRENT = "version WHERE same(bucket_id, %s) AND is_latest AND NOT is_marker"
+_RANGE = f"{_CURRENT} AND key_within(key, %s, coalesce(%s, end_of_keys()))"
 
 
 @dataclass(frozen=True, slots=True)

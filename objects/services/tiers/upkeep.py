@@ -42,7 +42,7 @@ _REFRESH = """
 """
 _VERSION = """
     SELECT (SELECT name FROM bucket b WHERE b.id = bucket_id), key, is_null
-      FROM version WHERE id = %s
+      FROM version WHERE same(id, %s)
 """
 
 

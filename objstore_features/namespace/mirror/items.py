@@ -37,11 +37,11 @@ _VERSION = """(
                         THEN jsonb_build_object('restored_until', v.tiering -> 'restored_until') END
     ))::text"""
 _VERSIONS = f"""
-SELECT {_VERSION} FROM version v WHERE v.id = ANY (%s::uuid[]) AND (v.bucket_id = %s) IS TRUE
+SELECT {_VERSION} FROM version v WHERE among(v.id, %s::uuid[]) AND (v.bucket_id = %s) IS TRUE
 """
 _VERSION_RANGE = f"""
 SELECT {_VERSION} FROM version v
-WHERE v.bucket_id = %(bucket)s AND (v.key, v.rank) > (%(key)s, %(rank)s)
+WHERE same(v.bucket_id, %(bucket)s) AND (v.key, v.rank) > (%(key)s, %(rank)s)
   AND (%(last_key)s::text IS NULL OR (v.key, v.rank) <= (%(last_key)s, %(last_rank)s))
 ORDER BY v.key, v.rank LIMIT %(limit)s
 """
@@ -63,7 +63,8 @@ SELECT k, v.id::text FROM unnest(%s::text[]) k,
 _PREDECESSORS = """
 SELECT v.id, p.id, to_jsonb(p.superseded_at) #>> '{}' FROM version v, LATERAL (
     SELECT id, superseded_at FROM version
-    WHERE bucket_id = v.bucket_id AND key = v.key AND rank > v.rank ORDER BY rank LIMIT 1) p
+    WHERE same(bucket_id, v.bucket_id) AND same(key, v.key) AND rank > v.rank
+      ORDER BY rank LIMIT 1) p
 WHERE v.id = ANY (%s::uuid[])
 """
 _PREDECESSORS_OF_DELETED = """
@@ -71,7 +72,8 @@ SELECT x.id, p.id, to_jsonb(p.superseded_at) #>> '{}'
 FROM unnest(%(ids)s::uuid[], %(keys)s::text[]) AS x (id, key),
      recall_position(%(bucket)s, x.key, x.id) AS former_rank, LATERAL (
     SELECT id, superseded_at FROM version
-    WHERE bucket_id = %(bucket)s AND key = x.key AND rank > former_rank ORDER BY rank LIMIT 1) p
+    WHERE same(bucket_id, %(bucket)s) AND same(key, x.key) AND rank > former_rank
+      ORDER BY rank LIMIT 1) p
 """
 _POSITION_IN_SECOND = """
 SELECT count(*) FROM version WHERE bucket_id = %s AND key = %s AND rank > %s AND last_modified = %s

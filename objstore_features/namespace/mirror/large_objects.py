@@ -24,7 +24,7 @@ _MANIFESTS = f"""
 SELECT id, key, rank, is_manifest FROM (
     SELECT id, key, rank, headers ?| %(names)s AS is_manifest, row_number() OVER () AS number
     FROM (SELECT id, key, rank, headers FROM version
-          WHERE bucket_id = %(bucket)s AND (key, rank) > (%(key)s, %(rank)s)
+          WHERE same(bucket_id, %(bucket)s) AND (key, rank) > (%(key)s, %(rank)s)
           ORDER BY key, rank LIMIT {_PAGE}) page) v
 WHERE is_manifest OR number = {_PAGE} ORDER BY number
 """

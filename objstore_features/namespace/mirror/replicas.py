@@ -30,7 +30,7 @@ _REPLICATED = """
 SELECT id, key, rank, is_replicated FROM (
     SELECT id, key, rank, replication IS NOT NULL AS is_replicated, row_number() OVER () AS number
     FROM (SELECT id, key, rank, replication FROM version
-          WHERE bucket_id = %(bucket)s AND (key, rank) > (%(key)s, %(rank)s)
+          WHERE same(bucket_id, %(bucket)s) AND (key, rank) > (%(key)s, %(rank)s)
           ORDER BY key, rank LIMIT %(page)s) page) v
 WHERE is_replicated OR number = %(page)s ORDER BY number
 """

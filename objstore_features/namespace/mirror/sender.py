@@ -65,7 +65,8 @@ _LARGE_BYTES = 1 << 20
 _MAX_PIECES = 10_000
 _ADD = """
 INSERT INTO namespace_pending AS p (mirror_id, item_id, kind, key, size, since)
-SELECT %s, id, %s, key, size, coalesce((SELECT last_modified FROM version WHERE id = x.id), now())
+SELECT %s, id, %s, key, size,
+  coalesce((SELECT last_modified FROM version WHERE same(id, x.id)), now())
 FROM unnest(%s::uuid[], %s::text[], %s::bigint[]) AS x (id, key, size)
 ON CONFLICT (mirror_id, item_id) DO UPDATE SET changes = p.changes + 1
 """
@@ -76,7 +77,7 @@ WHERE p.id = x.id AND p.changes = x.changes
 _RENAMED_TO = """
 SELECT x.id::text, v.id, v.key
 FROM unnest(%s::uuid[]) AS x (id), renamed_to(%s, x.id) AS successor,
-     LATERAL (SELECT * FROM version WHERE id = successor OFFSET 0) v
+     LATERAL (SELECT * FROM version WHERE same(id, successor) OFFSET 0) v
 """
 
 SENT = failpoints.declare(

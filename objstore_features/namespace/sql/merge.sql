@@ -157,7 +157,7 @@ BEGIN
     ELSIF old.id IS NOT NULL THEN
         result := commit_replica(body, versioning, moment);
         IF NOT old.is_marker THEN
-            PERFORM mirror_merge_lock((SELECT v FROM version v WHERE id = old.id), sent, unsent_since);
+            PERFORM mirror_merge_lock((SELECT v FROM version v WHERE same(id, old.id)), sent, unsent_since);
         END IF;
         RETURN result;
     ELSIF body ->> 'action' = 'amend' THEN
@@ -186,7 +186,7 @@ BEGIN
     result := commit_replica(body, versioning, moment);
     -- Nor did this cell's jobs know of the version that has just arrived.
     SELECT * INTO newest FROM version
-    WHERE bucket_id = sent.bucket_id AND key = sent.key AND rank < -result.seq ORDER BY rank DESC LIMIT 1;
+    WHERE same(bucket_id, sent.bucket_id) AND same(key, sent.key) AND rank < -result.seq ORDER BY rank DESC LIMIT 1;
     IF NOT sent.is_marker AND newest.is_marker AND newest.headers = lifecycle_marker_headers() THEN
         replaced := remove_version(newest, moment);
     END IF;

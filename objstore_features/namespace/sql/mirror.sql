@@ -15,7 +15,7 @@ BEGIN
     END IF;
     -- After a failover both cells have drawn ranks. The holder gets its own when it is compared.
     SELECT * INTO holder FROM version
-    WHERE bucket_id = wanted.bucket_id AND key = wanted.key AND rank = wanted.rank;
+    WHERE same(bucket_id, wanted.bucket_id) AND same(key, wanted.key) AND rank = wanted.rank;
     IF holder.id <> wanted.id THEN
         PERFORM revise_version(holder, jsonb_build_object('rank', -nextval('version_seq')));
     END IF;
@@ -34,11 +34,11 @@ BEGIN
     END IF;
     UPDATE version SET is_latest = false, superseded_at = newest.last_modified
     WHERE id = ANY (ARRAY(
-        SELECT id FROM version WHERE bucket_id = the_bucket AND key = the_key AND is_latest AND NOT is_marker
+        SELECT id FROM version WHERE same(bucket_id, the_bucket) AND same(key, the_key) AND is_latest AND NOT is_marker
         UNION ALL
-        SELECT id FROM version WHERE bucket_id = the_bucket AND key = the_key AND is_latest AND is_marker))
+        SELECT id FROM version WHERE same(bucket_id, the_bucket) AND same(key, the_key) AND is_latest AND is_marker))
     RETURNING NOT is_marker INTO was_object;
-    UPDATE version SET is_latest = true, superseded_at = NULL WHERE id = newest.id;
+    UPDATE version SET is_latest = true, superseded_at = NULL WHERE same(id, newest.id);
     RETURN (NOT newest.is_marker)::integer - coalesce(was_object, false)::integer;
 END
 $$;
@@ -68,7 +68,7 @@ BEGIN
     PERFORM mirror_reserve_rank(made);
     made.is_latest := false;
     made.superseded_at := coalesce(made.superseded_at, (
-        SELECT last_modified FROM version WHERE bucket_id = made.bucket_id AND key = made.key AND rank < made.rank
+        SELECT last_modified FROM version WHERE same(bucket_id, made.bucket_id) AND same(key, made.key) AND rank < made.rank
         ORDER BY rank DESC LIMIT 1));
     DELETE FROM namespace_tombstone WHERE id = tombstone_id(made.bucket_id, made.key, made.id);
     INSERT INTO version VALUES (made.*);
@@ -107,7 +107,7 @@ BEGIN
         = (new.rank, new.headers, new.metadata, new.tags, new.acl, new.owner_id, new.lock_mode, new.lock_until,
            new.lock_hold, new.hold_changed_at, new.amended_at, new.replication, new.ordinal, new.source_id,
            new.tiering, new.storage_class)
-    WHERE id = old.id;
+    WHERE same(id, old.id);
     PERFORM set_config('objstore.is_copy', '', true);
     IF new.tiering ? 'copy' THEN
         PERFORM refresh_remote_copy((new.tiering ->> 'copy')::uuid);
@@ -128,7 +128,7 @@ DECLARE
     old version;
 BEGIN
     FOR one IN SELECT key::uuid AS id, value::timestamptz AS at FROM jsonb_each_text(dates) LOOP
-        SELECT * INTO old FROM version WHERE id = one.id AND (bucket_id = the_bucket AND key = the_key) IS TRUE;
+        SELECT * INTO old FROM version WHERE same(id, one.id) AND (bucket_id = the_bucket AND key = the_key) IS TRUE;
         IF NOT old.is_latest AND old.superseded_at IS DISTINCT FROM one.at AND one.at IS NOT NULL THEN
             PERFORM revise_version(old, jsonb_build_object('superseded_at', one.at));
         END IF;
@@ -176,7 +176,7 @@ BEGIN
         PERFORM commit_abort(body - 'action' - 'row' - 'ticket', moment);
         RETURN result;
     END IF;
-    SELECT * INTO old FROM version WHERE id = (sent ->> 'id')::uuid;
+    SELECT * INTO old FROM version WHERE same(id, (sent ->> 'id')::uuid);
     IF old.bucket_id <> (body ->> 'bucket_id')::uuid OR old.key <> body ->> 'key' THEN
         -- A replica of the version, in another bucket of this cell.
         result.outcome := CASE WHEN the_action = 'delete' THEN 'done' ELSE 'taken' END;
@@ -224,8 +224,8 @@ DECLARE
     total commit_outcome := ROW('done', NULL, NULL, NULL, false, false, 0, 0, 0);
 BEGIN
     PERFORM set_config('objstore.removes_copy', 'on', true);
-    FOR the_id IN SELECT id FROM version WHERE bucket_id = the_bucket ORDER BY key DESC, rank DESC LIMIT most LOOP
-        total := mirror_remove((SELECT v FROM version v WHERE id = the_id), total);
+    FOR the_id IN SELECT id FROM version WHERE same(bucket_id, the_bucket) ORDER BY key DESC, rank DESC LIMIT most LOOP
+        total := mirror_remove((SELECT v FROM version v WHERE same(id, the_id)), total);
     END LOOP;
     PERFORM set_config('objstore.removes_copy', '', true);
     INSERT INTO usage_delta VALUES (the_bucket, total.bytes, total.objects, total.versions);
@@ -243,5 +243,5 @@ CREATE OR REPLACE FUNCTION locate_part(the_part uuid) RETURNS text LANGUAGE sql 
         coalesce(s.stored_size, -1)
     ) ORDER BY e.position)::text)
     FROM extent e, LATERAL (SELECT * FROM segment WHERE id = e.segment_id OFFSET 0) s
-    WHERE e.part_id = the_part
+    WHERE same(e.part_id, the_part)
 $$;

@@ -26,7 +26,7 @@ _PAGE = """
            format('%%s/%%s/%%s', extract(epoch FROM amended_at),
                   extract(epoch FROM hold_changed_at),
                   CASE WHEN lock_until > now() THEN lock_mode END)
-      FROM version WHERE bucket_id = %(bucket)s AND key >= %(key)s
+      FROM version WHERE same(bucket_id, %(bucket)s) AND key >= %(key)s
        AND (key > %(key)s OR rank > %(rank)s)
      ORDER BY key, rank LIMIT %(limit)s
 """

@@ -58,7 +58,7 @@ _LOCATE = """
         e."offset", e.record_size, e.skip, e.length, s.confirmed, NULL, s.stored_size
     ) ORDER BY e.position)::text
       FROM extent e, LATERAL (SELECT * FROM segment WHERE id = e.segment_id OFFSET 0) s
-     WHERE e.part_id = %s
+     WHERE same(e.part_id, %s)
 """
 
 

@@ -32,11 +32,11 @@ REPAIR_MODES = ("repair", "undelete")
 _PUTS = (Transfer.Action.PUT, Transfer.Action.REPAIR, Transfer.Action.REORDER)
 _EXPIRED = """
     SELECT id::text FROM version
-     WHERE id = ANY (%s::uuid[]) AND headers = lifecycle_marker_headers()
+     WHERE among(id, %s::uuid[]) AND headers = lifecycle_marker_headers()
 """
 _QUEUE = """
     SELECT select_version(%(link)s, v.id), queue_transfer(%(link)s, %(action)s, v, %(ask)s)
-      FROM version v WHERE id = %(version)s AND NOT EXISTS (
+      FROM version v WHERE same(id, %(version)s) AND NOT EXISTS (
            SELECT FROM replication_transfer WHERE link_id = %(link)s AND version_id = v.id
               AND (action = 'amend') = (%(action)s = 'amend'))
 """

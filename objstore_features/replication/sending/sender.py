@@ -49,9 +49,9 @@ _BENEFIT_OF_DOUBT = 32
 
 _ASSIGN_ORDINALS = """
     SELECT assign_ordinals(bucket_id, key, last_modified, false) FROM (
-        SELECT DISTINCT bucket_id, key, last_modified FROM version WHERE id = ANY (%s)) seconds
+        SELECT DISTINCT bucket_id, key, last_modified FROM version WHERE among(id, %s)) seconds
 """
-_ADOPT = "SELECT adopt_version(v) FROM version v WHERE id = ANY (%s)"
+_ADOPT = "SELECT adopt_version(v) FROM version v WHERE among(id, %s)"
 
 
 @contextmanager

@@ -77,7 +77,7 @@ BEGIN
         -- A marker that the rule would have sent if a user had made it. Ids begin with their time.
         IF v.is_marker AND v.id > ANY (links)
            AND EXISTS (SELECT FROM bucket_document WHERE bucket_id = v.bucket_id AND kind = 'lifecycle') THEN
-            UPDATE version SET headers = lifecycle_marker_headers() WHERE id = v.id;
+            UPDATE version SET headers = lifecycle_marker_headers() WHERE same(id, v.id);
             PERFORM revise_version(v, jsonb_build_object('headers', lifecycle_marker_headers()));
         END IF;
         RETURN;
@@ -216,7 +216,7 @@ DECLARE
     completed uuid[] := '{}';
 BEGIN
     FOREACH the_version IN ARRAY the_versions LOOP
-        SELECT * INTO v FROM version WHERE id = the_version;
+        SELECT * INTO v FROM version WHERE same(id, the_version);
         CONTINUE WHEN NOT FOUND;
         status := replication_status(v);
         CONTINUE WHEN status IS NOT DISTINCT FROM v.replication;
@@ -229,7 +229,7 @@ BEGIN
     IF completed <> '{}' THEN
         -- revise_version for all at once: starting an UPDATE of this table costs more than a row does.
         WITH revised AS (
-            UPDATE version SET replication = 'COMPLETED' WHERE id = ANY (completed)
+            UPDATE version SET replication = 'COMPLETED' WHERE among(id, completed)
             RETURNING id, bucket_id, key, is_null)
         INSERT INTO change (kind, bucket_id, key, seq, body)
         SELECT 'amend', bucket_id, key, nextval('version_seq'),
@@ -252,7 +252,7 @@ DECLARE
     v version;
     the_link uuid;
 BEGIN
-    SELECT * INTO v FROM version WHERE id = the_version;
+    SELECT * INTO v FROM version WHERE same(id, the_version);
     IF NOT FOUND THEN
         RETURN;
     END IF;
@@ -267,7 +267,7 @@ BEGIN
         PERFORM adopt_version(v);
     END IF;
     IF v.replication IS DISTINCT FROM 'REPLICA' AND backfill <> '{}' THEN
-        SELECT * INTO v FROM version WHERE id = the_version;
+        SELECT * INTO v FROM version WHERE same(id, the_version);
         FOR the_link IN SELECT link_id FROM wanted_links(v, v.tags)
                         WHERE link_id = ANY (backfill) AND (rule ->> 'existing_objects')::boolean LOOP
             IF select_version(the_link, v.id) THEN

@@ -18,7 +18,7 @@ BEGIN
     UPDATE version SET (rank, ordinal, superseded_at, replication, tags, acl, amended_at) = (
         revised.rank, revised.ordinal, revised.superseded_at, revised.replication, revised.tags,
         revised.acl, revised.amended_at)
-    WHERE id = old.id;
+    WHERE same(id, old.id);
     INSERT INTO change (kind, bucket_id, key, seq, body) VALUES (
         'amend', old.bucket_id, old.key, nextval('version_seq'),
         jsonb_build_object('id', old.id, 'is_null', old.is_null, 'set', wanted));
@@ -47,7 +47,7 @@ BEGIN
     PERFORM set_config('objstore.bypass_governance', 'on', true);
     UPDATE version SET (lock_mode, lock_until, lock_hold, hold_changed_at) = (
         merged.lock_mode, merged.lock_until, merged.lock_hold, merged.hold_changed_at)
-    WHERE id = old.id;
+    WHERE same(id, old.id);
     PERFORM set_config('objstore.bypass_governance', '', true);
     INSERT INTO change (kind, bucket_id, key, seq, body) VALUES (
         'amend', old.bucket_id, old.key, nextval('version_seq'),
@@ -63,7 +63,7 @@ RETURNS SETOF version LANGUAGE plpgsql AS $$
 DECLARE
     one version;
 BEGIN
-    FOR one IN SELECT * FROM version WHERE bucket_id = the_bucket AND key = the_key ORDER BY rank LOOP
+    FOR one IN SELECT * FROM version WHERE same(bucket_id, the_bucket) AND same(key, the_key) ORDER BY rank LOOP
         EXIT WHEN one.last_modified < second;
         RETURN NEXT one;
     END LOOP;
@@ -97,7 +97,7 @@ DECLARE
     older version;
     result commit_outcome;
 BEGIN
-    SELECT * INTO older FROM version WHERE bucket_id = made.bucket_id AND key = made.key ORDER BY rank LIMIT 1;
+    SELECT * INTO older FROM version WHERE same(bucket_id, made.bucket_id) AND same(key, made.key) ORDER BY rank LIMIT 1;
     -- Usually the key has no version of this second or a later one, and nothing needs ordering.
     IF older.last_modified >= made.last_modified THEN
         PERFORM assign_ordinals(made.bucket_id, made.key, made.last_modified, true);
@@ -117,7 +117,7 @@ BEGIN
                   (made.is_latest AND NOT made.is_marker)::integer, 1);
     IF older.last_modified >= made.last_modified THEN
         SELECT * INTO older FROM version
-        WHERE bucket_id = made.bucket_id AND key = made.key AND rank > coalesce((newer[1]).rank, made.rank)
+        WHERE same(bucket_id, made.bucket_id) AND same(key, made.key) AND rank > coalesce((newer[1]).rank, made.rank)
         ORDER BY rank LIMIT 1;
     END IF;
     IF older.is_latest THEN
@@ -242,7 +242,7 @@ BEGIN
     SELECT jsonb_agg(jsonb_build_array(e.segment_id, e."offset", e.record_size, e.skip, e.length)
                      ORDER BY p.place, e.position) INTO extents
     FROM unnest(listed) WITH ORDINALITY AS p (id, place),
-         LATERAL (SELECT * FROM extent WHERE part_id = p.id OFFSET 0) e;
+         LATERAL (SELECT * FROM extent WHERE same(part_id, p.id) OFFSET 0) e;
     PERFORM require_extents(the_upload, extents, (
         SELECT sum((SELECT size FROM part p WHERE p.id = wanted.id))::bigint FROM unnest(listed) AS wanted (id)));
     PERFORM commit_abort(

@@ -39,7 +39,7 @@ _OF_OTHERS = """
 """
 # Of a key's versions, the newest that has been sent.
 _NEWEST = """
-    SELECT coalesce(source_id, id) FROM version v WHERE bucket_id = %s AND key = %s
+    SELECT coalesce(source_id, id) FROM version v WHERE same(bucket_id, %s) AND same(key, %s)
        AND EXISTS (SELECT FROM replication_plain_replica
                     WHERE link_id = %s AND identity = coalesce(v.source_id, v.id))
      ORDER BY rank LIMIT 1
@@ -48,8 +48,8 @@ _NEWEST = """
 _REORDER = """
     SELECT (hidden.v).id, queue_transfer(%(link)s, 'reorder', hidden.v, false) FROM (
         SELECT v FROM version sent, version v
-         WHERE sent.id = %(version)s AND v.bucket_id = sent.bucket_id AND v.key = sent.key
-           AND v.rank < sent.rank
+         WHERE same(sent.id, %(version)s) AND same(v.bucket_id, sent.bucket_id)
+           AND same(v.key, sent.key) AND v.rank < sent.rank
            AND EXISTS (SELECT FROM replication_plain_replica
                         WHERE link_id = %(link)s AND identity = coalesce(v.source_id, v.id)
                        OFFSET 0)

@@ -33,14 +33,14 @@ _MAYBE_SENT = 10_000
 _REPLICATED = frozenset(("amended_at", "lock_until", "lock_hold"))
 _LOCK_KEYS = """
     SELECT pg_advisory_xact_lock(id) FROM (
-        SELECT lock_key(bucket_id, key) AS id FROM version WHERE id = ANY (%s)
+        SELECT lock_key(bucket_id, key) AS id FROM version WHERE among(id, %s)
         UNION SELECT lock_key(%s, key) FROM unnest(%s::text[]) key ORDER BY 1) keys
 """
 _LOCK_BUCKET = "SELECT pg_advisory_xact_lock_shared(high, low) FROM lock_bucket(%s)"
 _AMEND_AGAIN = """
     SELECT adopt_version(v), (SELECT count(queue_transfer(link_id, 'amend', v, false))
                                 FROM wanted_links(v, v.tags) WHERE NOT is_tracked)
-      FROM version v WHERE id = ANY (%s) AND replication IS NOT NULL
+      FROM version v WHERE among(id, %s) AND replication IS NOT NULL
 """
 
 

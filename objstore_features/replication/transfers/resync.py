@@ -18,11 +18,11 @@ AFTER_KEY = -(2**63)
 # A key's oldest version comes first, because that is the order in which they must be sent.
 _NEXT_KEYS = """
     SELECT DISTINCT key FROM (
-        SELECT key FROM version WHERE bucket_id = %s AND key > %s ORDER BY key LIMIT %s) page
+        SELECT key FROM version WHERE same(bucket_id, %s) AND key > %s ORDER BY key LIMIT %s) page
     ORDER BY key
 """
 _VERSIONS = """
-    SELECT id, key, rank FROM version WHERE bucket_id = %s AND key = ANY (%s) AND rank < %s
+    SELECT id, key, rank FROM version WHERE same(bucket_id, %s) AND key = ANY (%s) AND rank < %s
      ORDER BY key, rank DESC LIMIT %s
 """
 _RESYNC = "SELECT resync_version(id, %s::uuid[]) FROM unnest(%s::uuid[]) id"

@@ -97,6 +97,7 @@ def check(
             snapshot.settle(writer)
             outcome.repairs += derived.correct_usage(snapshot.view, writer)
             derived.correct_digests(snapshot.view, writer)
+            derived.correct_slots(writer)
             derived.correct_sequences(writer, snapshot.sequences)
             writer.execute("DELETE FROM ended_session WHERE expires_at < trusted_time(now())")
             writer.execute(_PASSED, {"took_s": time.monotonic() - began})

@@ -10,8 +10,9 @@ from collections.abc import Iterator, Mapping
 
 from objstore_core.base.db.conninfo import Connection
 from objstore_core.base.db.damage import WrongAnswers
+from storage_nodes.journal import schema
 from storage_nodes.journal.checking.findings import lost_rows
-from storage_nodes.journal.triggers import DIGESTED
+from storage_nodes.journal.triggers import DIGESTED, SLOTTED
 
 _WRONG_ACCOUNTS = """
 SELECT id, sum(extents)::bigint, sum(checksum)::bigint, max(generation) FROM (
@@ -92,7 +93,7 @@ def correct_digests(view: Connection, writer: Connection) -> None:
     for (kind,) in view.execute("SELECT DISTINCT kind FROM row_digest").fetchall():
         table, differs = kind, f"known.digest <> digest_of('{kind}', r)"
         if kind == "superseded":
-            table, differs = "version", "known.digest = extract(epoch FROM r.superseded_at)::text"
+            table, differs = "version", "is_superseded_again(r, known.digest)"
         is_large = bool(DIGESTED[table])
         join = "r.id = known.key::uuid" if is_large else f"digest_key('{kind}', r) = known.key"
         query = _WRONG_DIGESTS.format(table=table, join=join, kind=kind, differs=differs)
@@ -101,6 +102,12 @@ def correct_digests(view: Connection, writer: Connection) -> None:
             while batch := cursor.fetchmany(1000):
                 writer.cursor().executemany(_FORGET_DIGEST, batch)
     writer.execute("SELECT digest_documents()")
+
+
+def correct_slots(writer: Connection) -> None:
+    """Record where the guarded rows are now."""
+    for table in SLOTTED:
+        writer.execute("SELECT record_slots(%s, %s)", (table, *schema.primary_key(writer, table)))
 
 
 def correct_usage(view: Connection, writer: Connection) -> Iterator[str]:

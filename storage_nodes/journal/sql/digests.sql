@@ -92,14 +92,19 @@ BEGIN
 END
 $$;
 
--- The kind `superseded` has the time that a version lost when it became current again.
+-- For a version that became current again, the kind `superseded` has the id of the one that was deleted.
+CREATE OR REPLACE FUNCTION is_superseded_again(v version, deleted text) RETURNS boolean LANGUAGE sql STABLE AS $$
+    SELECT NOT v.is_latest AND ((newest_version(v.bucket_id, v.key)).id = v.id OR EXISTS (
+        SELECT FROM version back WHERE back.id = deleted::uuid AND (back.bucket_id = v.bucket_id) IS TRUE))
+$$;
+
 CREATE OR REPLACE FUNCTION versions_are_outdated(ids uuid[]) RETURNS boolean
 LANGUAGE plpgsql STABLE SET enable_seqscan = off SET jit = off AS $$
 BEGIN
     RETURN EXISTS (
         SELECT FROM row_digest known, LATERAL (
             SELECT CASE known.kind WHEN 'version' THEN known.digest <> digest_of('version', v)
-                   ELSE known.digest = extract(epoch FROM v.superseded_at)::text END AS differs
+                   ELSE is_superseded_again(v, known.digest) END AS differs
               FROM version v WHERE v.id = known.key::uuid OFFSET 0) found
          WHERE known.kind IN ('version', 'superseded') AND known.key = ANY (ids::text[]) AND differs);
 END

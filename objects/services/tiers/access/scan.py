@@ -41,7 +41,8 @@ _PAGE = f"""
     SELECT {DAY}::text, key, rank, id, is_null, size, storage_policy, tags::text, tiering::text,
            (SELECT last_read FROM object_access WHERE version_id = version.id), is_marker
       FROM version
-     WHERE bucket_id = %s AND {STATE} = %s AND storage_class = '{INTELLIGENT_TIERING}' AND {BY_AGE}
+     WHERE same(bucket_id, %s) AND {STATE} = %s AND storage_class = '{INTELLIGENT_TIERING}'
+       AND {BY_AGE}
        AND ({DAY}, key, rank) > (%s::date, %s, %s)
      ORDER BY {DAY}, key, rank LIMIT %s
 """

@@ -209,3 +209,14 @@ def test_outdated_digests_are_forgotten_and_right_ones_are_kept(source, space):
     source.do(space, "get", "a")
     kinds = {kind for (kind,) in statements.rows("SELECT kind FROM row_digest")}
     assert kinds & {"access_key", "segment", "bucket"} == {"access_key", "segment"}
+
+
+def test_a_cached_key_is_checked_again(source, monkeypatch):
+    monkeypatch.setattr("objects.metadata.lookup.CACHE_S", 0)
+    space = source.bucket("")
+    source.do(space, "put", "key", b"data")
+    with lost_writes("access_key"):
+        statements.changed("UPDATE access_key SET enabled = false")
+
+    with pytest.raises(DataCorrupted):
+        source.do(space, "get", "key")

@@ -96,3 +96,13 @@ def test_a_revoked_key_is_neither_accepted_nor_journaled_again(house, revoke):
     with pytest.raises(InternalError, match="outdated"):
         statements.changed("UPDATE access_key SET expires_at = NULL")
     statements.rows("SELECT reset_digests()")
+
+
+def test_a_version_that_is_undeleted_and_overwritten_at_once_is_not_outdated(bucket):
+    bucket.ask("DELETE", "key")
+    first = bucket.versions.last()
+    bucket.ask("DELETE", f"key?versionId={bucket.versions.first().id.hex}")
+    bucket.ask("PUT", "key")
+    bucket.versions.filter(id=first.id).update(superseded_at=first.superseded_at)
+
+    assert not statements.one("SELECT versions_are_outdated(%s)", [first.id])

@@ -1,0 +1,56 @@
+"""The index entries of a lost page do not lead to the rows that take its slots."""
+
+from base64 import b64encode
+from contextlib import closing
+from hashlib import md5
+
+import pytest
+from django.db import InternalError
+
+from objects.models import Extent, Version
+from objstore_core.django_helpers import statements
+from tests.support.house import House
+from tests.support.older_pages import lose_pages
+
+DELETE = b"<Delete><Object><Key>lost/a</Key></Object><Object><Key>lost/b</Key></Object></Delete>"
+MD5 = b64encode(md5(DELETE).digest()).decode()
+
+
+@pytest.fixture
+def ask(database):
+    with closing(House()) as house:
+        statements.changed("TRUNCATE version, extent CASCADE")
+        for bucket in ("/one", "/two"):
+            house.ask(house.owner, "PUT", bucket)
+        yield lambda *request: house.ask(house.owner, *request)
+
+
+@pytest.mark.parametrize("table", ["version", "extent"])
+@pytest.mark.parametrize("other", ["/one/secret", "/two/lost/secret"])
+def test_requests_for_a_lost_object_leave_the_others_alone(ask, table, other):
+    for name in "abcd":
+        ask("PUT", f"/one/lost/{name}", b"public")
+    lose_pages(table)
+    for name in "abcd":
+        assert ask("PUT", f"{other}-{name}", b"secret").status == 200
+
+    for path in ("/lost/a", "/lost/a?versionId=null", "?prefix=lost/", "?versions&prefix=lost/"):
+        assert b"secret" not in ask("GET", f"/one{path}").body
+    assert ask("PUT", "/one/copy", b"", {"x-amz-copy-source": "/one/lost/a"}).status >= 400
+    assert ask("POST", "/one?delete", DELETE, {"content-md5": MD5}).status == 200
+    ask("DELETE", "/one/lost/c")
+    ask("PUT", "/one/lost/d", b"public")
+
+    others = [one.id for one in Version.objects.all() if "secret" in one.key]
+    assert sum(one.version_id in others for one in Extent.objects.all()) == 4
+
+
+def test_a_session_cannot_take_the_slot_of_a_lost_one(database):
+    insert = "INSERT INTO django_session VALUES (%s, '', now())"
+    statements.changed(insert, "deleted")
+    statements.changed("TRUNCATE django_session")
+    statements.changed(insert, "lost")
+    lose_pages("django_session")
+
+    with pytest.raises(InternalError, match="django_session is outdated or missing"):
+        statements.changed(insert, "new")
