@@ -14,7 +14,7 @@ _GROUPS = {
 }
 PARTS = (*_GROUPS, "pairwise")
 # The release check runs each part in this many slices, of about 25 cells or 15 pairwise ones.
-SLICES = {"tables": 4, "indexes": 2, "server": 3, "files": 3, "pairwise": 4}
+SLICES = {"tables": 4, "indexes": 2, "server": 3, "files": 3, "pairwise": 5}
 SHAPES = list(product((1, 4), (False, True)))
 # In the pairwise part, these stand for themselves, and any other kind for its group.
 _SINGLED_OUT = ("table:version", "table:extent", "table:access_key", "keys:master.key")
