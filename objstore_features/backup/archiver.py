@@ -144,9 +144,13 @@ def catch_up(primary: Primary, destination: Destination, check: Check) -> None:
                 piece = WalRange(state.chain, span.timeline, start, stop, at, stop == target)
                 destination.write(piece.name, content)
         except BackupToolFailed:
-            if not primary.has_removed(span.timeline, position):
+            if primary.has_removed(span.timeline, position):
+                end_chain(primary, "The server no longer has WAL that was not archived.")
+            elif primary.has_damaged_wal(span.timeline, position, end):
+                end_chain(primary, "The server cannot read WAL that was not archived.")
+            else:
                 raise
-            end_chain(primary, "The server no longer has WAL that was not archived.")
+            primary.switch_wal()  # the next chain must not begin in the same file
             return
         position = end
         BackupState.change(archived_lsn=position)

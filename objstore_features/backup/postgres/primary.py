@@ -4,7 +4,7 @@ from __future__ import annotations
 
 import select
 from collections.abc import Iterator
-from contextlib import closing, contextmanager
+from contextlib import closing, contextmanager, suppress
 from datetime import datetime
 from functools import cached_property
 from typing import Any
@@ -25,6 +25,8 @@ _NAME = "objstore backup"
 # The session holds a lock while it idles through a whole base backup.
 _SESSION = {"idle_session_timeout": 0}
 _PROBE_TIMEOUT_S = 60.0
+_WAL_MESSAGE_HEADER_BYTES = 25
+_DAMAGE = ("58P01", "58030", "XX001")  # undefined_file, io_error, data_corrupted
 _OTHER_DATABASES = """
 SELECT string_agg(datname, ', ' ORDER BY datname) FROM pg_database
  WHERE NOT datistemplate AND datname NOT IN ('postgres', current_database())
@@ -92,11 +94,22 @@ class Primary:
         The tools show only the server's message, which is in its language, so this asks again to
         get the SQLSTATE.
         """
-        start = f"START_REPLICATION PHYSICAL {timelines.format_lsn(lsn)} TIMELINE {timeline}"
+        return self._stream(timeline, lsn, lsn) == psycopg.errors.UndefinedFile.sqlstate
+
+    def has_damaged_wal(self, timeline: int, start: int, end: int) -> bool:
+        """Whether a WAL file with these positions is absent, too short or unreadable."""
+        return self._stream(timeline, start - start % self.segment_bytes, end) in _DAMAGE
+
+    def switch_wal(self) -> None:
+        """Begin a new WAL file. If the role may not, the next attempt at a base backup does it."""
+        with suppress(psycopg.errors.InsufficientPrivilege):
+            self._one("SELECT pg_switch_wal()")
+
+    def _stream(self, timeline: int, start: int, end: int) -> str | None:
+        command = f"START_REPLICATION PHYSICAL {timelines.format_lsn(start)} TIMELINE {timeline}"
         replication = make_conninfo(**self._parameters, replication="true")
         with closing(psycopg.connect(replication, autocommit=True)) as connection:
-            state = _streaming_error(connection, start)
-        return state == psycopg.errors.UndefinedFile.sqlstate
+            return _streaming_error(connection, command, end - start)
 
     def tool_arguments(self) -> tuple[list[str], dict[str, str]]:
         """The arguments and environment variables that connect a tool. Only those have secrets."""
@@ -192,8 +205,10 @@ def _second_column(connection: psycopg.Connection[Any], command: str) -> bytes:
     return bytes(result.get_value(0, 1) or b"")
 
 
-def _streaming_error(connection: psycopg.Connection[Any], command: str) -> str | None:
-    """The SQLSTATE with which streaming fails before it has sent any WAL."""
+def _streaming_error(
+    connection: psycopg.Connection[Any], command: str, size_bytes: int
+) -> str | None:
+    """The SQLSTATE with which streaming fails before it has sent this much WAL, or any for 0."""
     server, poller = connection.pgconn, select.poll()
     poller.register(server.socket, select.POLLIN)
     result: psycopg.pq.abc.PGresult | None = server.exec_(command.encode())
@@ -202,7 +217,11 @@ def _streaming_error(connection: psycopg.Connection[Any], command: str) -> str |
         length, message = server.get_copy_data(1)
         if length < 0:
             result = server.get_result()
-        elif bytes(message[:1]) == b"w" or clock.monotonic() > until:
+        elif bytes(message[:1]) == b"w":
+            size_bytes -= length - _WAL_MESSAGE_HEADER_BYTES
+            if size_bytes <= 0:
+                return None
+        elif clock.monotonic() > until:
             return None
         elif length == 0 and poller.poll(1000):
             server.consume_input()

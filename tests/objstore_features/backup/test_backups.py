@@ -1,5 +1,6 @@
 """Backups of a real PostgreSQL into a directory: gaps, failovers, limits and the schedule."""
 
+import os
 import shutil
 import subprocess
 import tempfile
@@ -378,3 +379,24 @@ def test_a_saved_destination_takes_over_and_is_found_without_the_database(server
         given = replace(config(), explicit=frozenset({"OBJSTORE_BACKUP_DESTINATION"}))
         with override(given), find_backups() as found:
             assert [one.id for one in catalog.read(found).entries] == [earlier.id]
+
+
+def test_unreadable_wal_ends_the_chain_and_the_next_begins_behind_it(server, place):
+    with open_destination() as destination, archiver.primaries.connect() as primary:
+        destination.prepare()
+        archiver.begin_chain(primary)
+        note("not archived")
+        assert not primary.has_damaged_wal(1, primary.flushed_lsn() - 1, primary.flushed_lsn())
+        name = statements.one("SELECT pg_walfile_name(pg_switch_wal())")
+        os.truncate(place / "data/pg_wal" / name, primary.segment_bytes // 2)
+        damaged_until = primary.flushed_lsn()
+
+        archiver.catch_up(primary, destination, go_on)
+
+        state = BackupState.load()
+        assert not state.chain
+        assert "cannot read WAL" in state.wal_error
+        chain = archiver.begin_chain(primary)
+        assert BackupState.load().archived_lsn > damaged_until
+        archiver.catch_up(primary, destination, go_on)
+        assert BackupState.load().chain == chain
