@@ -21,7 +21,7 @@ _ANY_FOREIGN = """
 _OF_VERSIONS = """
     SELECT v.key, v.id, v.is_null, v.is_latest, t.canonical_id, t.display_name
       FROM version v, LATERAL (SELECT * FROM tenant WHERE id = v.owner_id OFFSET 0) t
-     WHERE v.bucket_id = %s AND v.key = ANY (%s) AND v.owner_id IS NOT NULL
+     WHERE same(v.bucket_id, %s) AND v.key = ANY (%s) AND v.owner_id IS NOT NULL
 """
 _OF_UPLOADS = """
     SELECT u.id, u.owner_id, u.acl, t.canonical_id, t.display_name

@@ -14,7 +14,8 @@ MESSAGE = "The database has fewer versions than it recorded, so this waits for i
 
 # Counting `ctid` reads the table. An index alone would still have the rows of a zeroed page.
 _IS_SHORT = """
-SELECT (SELECT count(ctid) FROM version WHERE bucket_id = %(bucket)s) < coalesce(sum(versions), 0)
+SELECT (SELECT count(DISTINCT ctid) FROM version WHERE same(bucket_id, %(bucket)s))
+       < coalesce(sum(versions), 0)
   FROM (SELECT versions FROM usage WHERE bucket_id = %(bucket)s
         UNION ALL SELECT versions FROM usage_delta WHERE bucket_id = %(bucket)s) recorded
  WHERE EXISTS (SELECT FROM bucket WHERE id = %(bucket)s)

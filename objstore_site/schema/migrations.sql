@@ -5347,7 +5347,10 @@ ALTER TABLE "segment" ADD COLUMN "lost_ranges" bigint[] NULL;
 ALTER TABLE "segment" ADD COLUMN "lost_since" timestamp with time zone NULL;
 CREATE INDEX "segment_lost" ON "segment" ("id") WHERE "lost_ranges" IS NOT NULL;
 
--- migration storage_nodes.0023_row_digest
+-- migration storage_nodes.0023_segment_filled_at
+ALTER TABLE "segment" ADD COLUMN "filled_at" timestamp with time zone NULL;
+
+-- migration storage_nodes.0024_row_digest
 CREATE TABLE row_digest (
     kind text COLLATE "C",
     key text COLLATE "C",
@@ -5356,11 +5359,9 @@ CREATE TABLE row_digest (
     PRIMARY KEY (kind, key)
 );
 CREATE TABLE row_slot (
-    table_name text COLLATE "C", slot tid, key text NOT NULL, PRIMARY KEY (table_name, slot)
+    table_name text, slot tid NOT NULL, key text, PRIMARY KEY (key, table_name)
 );
-
--- migration storage_nodes.0023_segment_filled_at
-ALTER TABLE "segment" ADD COLUMN "filled_at" timestamp with time zone NULL;
+CREATE INDEX row_slot_place ON row_slot (table_name, slot);
 
 -- migration tenants.0009_key_names
 ALTER TABLE "access_key" ADD COLUMN "name" text DEFAULT '' NOT NULL;

@@ -45,10 +45,7 @@ SLOTTED = (
     "storage_class", "remote", "remote_copy", "replication_link", "event_target", "segment",
     "upload", "part",
 )  # fmt: skip
-_SLOT = """
-CREATE TRIGGER guard_slot AFTER INSERT OR UPDATE ON {} FOR EACH ROW EXECUTE FUNCTION guard_slot({})
-"""
-_WITH_TRIGGER = "SELECT tgrelid::regclass::text FROM pg_trigger WHERE tgname = %s"
+_WITH_DIGESTS = "SELECT tgrelid::regclass::text FROM pg_trigger WHERE tgname = 'verify_digest'"
 _CHANGED = "to_jsonb(OLD) - {0}::text[] <> to_jsonb(NEW) - {0}::text[]"
 _INSTALLED = """
 SELECT obj_description(oid, 'pg_trigger') FROM pg_trigger
@@ -68,14 +65,11 @@ def install(connection: Connection) -> None:
         if table.kind is not None:
             _install(connection, table)
     _install_digests(connection)
-    guarded = {name for (name,) in connection.execute(_WITH_TRIGGER, ["guard_slot"])}
-    for name in (one for one in SLOTTED if one not in guarded):
-        [column] = schema.primary_key(connection, name)
-        connection.execute(_SLOT.format(name, column))
+    connection.execute("SELECT guard_slots(name) FROM unnest(%s::text[]) name", [list(SLOTTED)])
 
 
 def _install_digests(connection: Connection) -> None:
-    installed = {name for (name,) in connection.execute(_WITH_TRIGGER, ["verify_digest"])}
+    installed = {name for (name,) in connection.execute(_WITH_DIGESTS)}
     for name, columns in DIGESTED.items():
         if name in installed:
             continue

@@ -23,13 +23,15 @@ from objstore_core.django_helpers import statements
 START = ("", "00000000-0000-0000-0000-000000000000")
 
 # With `now()`, unlike `clock_timestamp()`, the index scan ends at the first time in the future.
+_NOW = "floor(extract(epoch FROM trusted_time(now())))::bigint::text"
 _DUE = f"""
     SELECT headers ->> 'x-delete-at', id, bucket_id, key, EXISTS (
                SELECT FROM bucket_document d
                 WHERE d.bucket_id = version.bucket_id AND d.kind = 'iceberg' OFFSET 0)
       FROM version
      WHERE {EXPIRING} AND (headers ->> 'x-delete-at', id) > (%s, %s::uuid)
-       AND headers ->> 'x-delete-at' <= floor(extract(epoch FROM trusted_time(now())))::bigint::text
+       AND headers ->> 'x-delete-at' <= {_NOW}
+       AND (is_latest AND headers ->> 'x-delete-at' <= {_NOW}) IS TRUE  -- see sql/rechecks.sql
        AND NOT lock_hold AND retention_holds(lock_until) IS NOT TRUE
      ORDER BY 1, 2 LIMIT {BATCH_KEYS}
 """

@@ -139,7 +139,7 @@ async def _matching(
     keys = [key for key in keys if key >= walk.start and (walk.upper is None or key < walk.upper)]
     statement = f"""
         SELECT v.* FROM unnest(%s::text[]) WITH ORDINALITY AS k (name, place),
-        LATERAL (SELECT {COLUMNS} FROM {_CURRENT} AND key = k.name {holds} LIMIT 1) v
+        LATERAL (SELECT {COLUMNS} FROM {_CURRENT} AND same(key, k.name) {holds} LIMIT 1) v
         ORDER BY k.place LIMIT %s
     """
     return await _fetch(store, statement, (keys, bucket, *values, count))

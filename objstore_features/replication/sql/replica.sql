@@ -265,7 +265,7 @@ DECLARE
     besides commit_outcome := ROW('done', NULL, NULL, moment, false, false, 0, 0, 0);
     result commit_outcome := besides;
 BEGIN
-    SELECT * INTO old FROM version WHERE id IN (identity, alias)
+    SELECT * INTO old FROM version WHERE among(id, ARRAY[identity, alias])
         AND (bucket_id = made.bucket_id AND key = made.key) IS TRUE;
     IF body ->> 'action' = 'delete' THEN
         IF old.id IS NULL THEN

@@ -10,7 +10,6 @@ from collections.abc import Iterator, Mapping
 
 from objstore_core.base.db.conninfo import Connection
 from objstore_core.base.db.damage import WrongAnswers
-from storage_nodes.journal import schema
 from storage_nodes.journal.checking.findings import lost_rows
 from storage_nodes.journal.triggers import DIGESTED, SLOTTED
 
@@ -62,6 +61,7 @@ UNION ALL SELECT 'layout_epoch_seq', 'SELECT nullif(max(epoch), 1) FROM segment'
 """
 # Far more than other sessions can draw between reading a sequence and setting it.
 _SEQUENCE_MARGIN = 1000
+_SLOTS = 20_000
 
 
 def require_ledger(view: Connection) -> None:
@@ -107,7 +107,10 @@ def correct_digests(view: Connection, writer: Connection) -> None:
 def correct_slots(writer: Connection) -> None:
     """Record where the guarded rows are now."""
     for table in SLOTTED:
-        writer.execute("SELECT record_slots(%s, %s)", (table, *schema.primary_key(writer, table)))
+        while writer.execute("SELECT record_slots(%s, %s)", (table, _SLOTS)).fetchone() == (
+            _SLOTS,
+        ):
+            pass
 
 
 def correct_usage(view: Connection, writer: Connection) -> Iterator[str]:

@@ -123,5 +123,6 @@ $$;
 -- Start again, after a recovery has written rows with the triggers off.
 CREATE OR REPLACE FUNCTION reset_digests() RETURNS void LANGUAGE sql AS $$
     DELETE FROM row_digest;
+    SELECT record_slots(tgrelid::regclass::text, NULL) FROM pg_trigger WHERE tgname = 'guard_slot';
     SELECT digest_documents();
 $$;

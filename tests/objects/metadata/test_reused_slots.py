@@ -7,7 +7,9 @@ from hashlib import md5
 import pytest
 from django.db import InternalError
 
+from objects.maintenance.indexes import EXPIRING
 from objects.models import Extent, Version
+from objects.services.lifecycle import delete_at
 from objstore_core.django_helpers import statements
 from tests.support.house import House
 from tests.support.older_pages import lose_pages
@@ -45,12 +47,34 @@ def test_requests_for_a_lost_object_leave_the_others_alone(ask, table, other):
     assert sum(one.version_id in others for one in Extent.objects.all()) == 4
 
 
+def test_the_expiry_of_a_lost_object_deletes_no_other(ask):
+    ask("PUT", "/one/lost", b"public")
+    statements.changed("""UPDATE version SET headers = '{"x-delete-at": "1000000000"}'""")
+    statements.changed(
+        f"CREATE INDEX ON version ((headers ->> 'x-delete-at'), id) WHERE {EXPIRING}"
+    )
+    lose_pages("version")
+    for name in "ab":
+        ask("PUT", f"/two/{name}", b"secret")
+    statements.changed("SET enable_seqscan = off")
+
+    assert delete_at.expire_page(delete_at.START) == (0, None)
+
+
 def test_a_session_cannot_take_the_slot_of_a_lost_one(database):
     insert = "INSERT INTO django_session VALUES (%s, '', now())"
-    statements.changed(insert, "deleted")
+    statements.changed(insert, "truncated")
     statements.changed("TRUNCATE django_session")
     statements.changed(insert, "lost")
+    statements.changed("UPDATE django_session SET session_data = 'moved within its page'")
     lose_pages("django_session")
+    statements.changed("REINDEX INDEX django_session_pkey")  # a lookup would drop its entry too
 
     with pytest.raises(InternalError, match="django_session is outdated or missing"):
         statements.changed(insert, "new")
+
+    statements.rows("SELECT reset_digests()")
+    for _ in range(2):
+        statements.changed(insert, "deleted")
+        statements.changed("DELETE FROM django_session")
+    assert not statements.rows("SELECT FROM row_slot WHERE table_name = 'django_session'")

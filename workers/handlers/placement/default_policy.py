@@ -52,7 +52,8 @@ SELECT key, rank, storage_class, tiering ->> 'level', storage_policy,
        CASE WHEN storage_policy = ANY (%s) AND EXISTS (SELECT FROM extent WHERE version_id = v.id)
                  AND id NOT IN (SELECT version_id FROM lost_extents() WHERE part_id IS NULL)
             THEN size END
-  FROM version v WHERE bucket_id = %s AND (key, rank) > (%s, %s) ORDER BY key, rank LIMIT %s
+  FROM version v WHERE same(bucket_id, %s) AND (key, rank) > (%s, %s)
+ ORDER BY key, rank LIMIT %s
 """
 
 
