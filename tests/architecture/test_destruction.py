@@ -11,7 +11,7 @@ PATTERNS = {
     "unlink": r"\bunlink(_older)?[(,]",
     "rmtree": r"rmtree[(,]",
     "truncate": r"\bf?truncate\(",
-    "TRUNC": r"O_TRUNC|(?<!\.)\bTRUNCATE [\w{]",
+    "TRUNC": r"O_TRUNC|(?<!\.)(?<!AFTER )\bTRUNCATE [\w{]",
     ".rename(": r"(os|disk)\.rename\(|\.rename\([^,()]*(\(.*\))?\)$",
     "replace": r"\b(os\.replace|replace_durably|replace_quickly|layout_replace)[(,]"
     r"|publish\(replace=|\bdraft\.replace\(",
