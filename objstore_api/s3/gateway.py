@@ -57,10 +57,10 @@ from objstore_core.base.errors import (
     RequestTimeout,
     StoreError,
 )
-from objstore_core.base.io import budget, transfers
+from objstore_core.base.io import budget, responses, transfers
 from objstore_core.base.io.incoming import Incoming, Receive, Watch, drain
 from objstore_core.base.io.progress import StallWatchdog
-from objstore_core.base.io.streams import EMPTY, Whole
+from objstore_core.base.io.streams import EMPTY, SMALL, Whole
 from objstore_core.base.observability import metrics
 from objstore_core.base.observability.request_log import AccessLog
 from objstore_features.activity.recorder import Recorder
@@ -159,6 +159,9 @@ class Gateway:
                     except StoreError as why:
                         await reconsider(call, self._store, why)
                         reply = await call.operation.handler(call, self._store)
+                if type(reply.body) is bytes and len(reply.body) > SMALL:
+                    reply.length = len(reply.body)
+                    reply.body = await responses.charge(reply.body, call.method) or reply.body
                 headers = self._headers(call, reply, incoming)
                 self._admitted(call, client_s + transfer.queued_s, None)
             except Exception as why:

@@ -34,9 +34,10 @@ from objstore_core.base.errors import (
     RequestTimeout,
     StoreError,
 )
-from objstore_core.base.io import budget, transfers
+from objstore_core.base.io import budget, responses, transfers
 from objstore_core.base.io.incoming import Receive, Watch, drain
 from objstore_core.base.io.progress import StallWatchdog
+from objstore_core.base.io.streams import SMALL
 from objstore_core.base.observability import metrics
 from objstore_core.base.observability.request_log import AccessLog
 from objstore_core.base.request_context import RequestContext
@@ -105,6 +106,11 @@ class Gateway:
                 await transfer.wait_for_slot(request.peer, self._settings.s3.queue_timeout_s)
             with self._stalls.watch():
                 response = await routing.dispatch(request, self._store)
+            if isinstance(response.body, bytes) and len(response.body) > SMALL:
+                response.length = len(response.body)
+                response.body = (
+                    await responses.charge(response.body, request.method) or response.body
+                )
         except Exception as failure:
             if isinstance(failure, StoreError):
                 error = await self._audited(request, failure)

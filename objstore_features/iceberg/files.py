@@ -15,7 +15,8 @@ from objects.services.versions import delete, read, write
 from objects.store import Store
 from objects.values.draft import Conditions, Draft
 from objstore_core.base.errors import InvalidRequest, NoSuchKey, StoreError
-from objstore_core.base.io.streams import Whole
+from objstore_core.base.io import transfers
+from objstore_core.base.io.streams import SMALL, Whole
 from objstore_features.iceberg.state import gunzip
 from objstore_features.iceberg.storage import gather
 
@@ -24,6 +25,8 @@ log = logging.getLogger(__name__)
 Json = dict[str, Any]
 
 MAX_METADATA_BYTES = 32 << 20
+# The file, its parsed form and the response, as a multiple of its size.
+_MEMORY_FACTOR = 8
 _TOO_LARGE = f"Metadata has at most {MAX_METADATA_BYTES >> 20} MiB. Expire older snapshots."
 
 
@@ -45,6 +48,8 @@ class Files:
         readable = await self.find(key)
         if readable.version.size > MAX_METADATA_BYTES:
             raise InvalidRequest(_TOO_LARGE)
+        if readable.version.size > SMALL:
+            await transfers.admit(_MEMORY_FACTOR * readable.version.size)
         content = await gather(await readable.open(self.store))
         try:
             is_compressed = content.startswith(b"\x1f\x8b")

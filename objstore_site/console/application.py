@@ -25,8 +25,9 @@ from objstore_api.rest import problems
 from objstore_api.rest.transfers import Download, PendingResponse
 from objstore_core.base.config import Config
 from objstore_core.base.errors import EntityTooLarge, OutdatedDatabase, Overloaded, StoreError
-from objstore_core.base.io import bridge, transfers
+from objstore_core.base.io import bridge, responses, transfers
 from objstore_core.base.io.progress import StallWatchdog
+from objstore_core.base.io.streams import SMALL
 from objstore_core.base.observability import metrics
 from objstore_core.base.request_context import RequestContext, acting_as
 from objstore_features.namespace import catching_up, membership
@@ -89,7 +90,10 @@ class Console:
                     response = await self._finish(response, exchange)
             if isinstance(response, Download):
                 response = await _admitted(response)
-            await self._send(response, exchange)
+            if isinstance(response, HttpResponse) and len(response.content) > SMALL:
+                response = await self._send_large(response, exchange, scope["method"])
+            else:
+                await self._send(response, exchange)
         except StoreError as error:
             # The server closes the connection, so the client sees that the body is incomplete.
             log.warning("Response aborted: %s", error)
@@ -154,6 +158,24 @@ class Console:
             response["Content-Length"] = len(response.content)
         for name, value in pending.items():
             response.setdefault(name, value)
+        return response
+
+    async def _send_large(
+        self, response: HttpResponse, exchange: Exchange, method: str
+    ) -> Response:
+        """Returns what was sent."""
+        try:
+            spooled = await responses.charge(response.content, method)
+        except Overloaded as error:
+            spooled, response = None, problems.response_for(error)
+        if spooled is None:
+            await self._send(response, exchange)
+            return response
+        response["Content-Length"], response.content = len(response.content), b""
+        try:
+            await _stream(response, spooled.next, exchange)
+        finally:
+            await spooled.close()
         return response
 
     async def _send(self, response: Response, exchange: Exchange) -> None:

@@ -44,6 +44,8 @@ MAX_ENTRIES = 100_000
 # Archives that one process holds in temporary files.
 MAX_CONCURRENT = 8
 _WRITES_AT_ONCE = 32
+# The entries that are being written. The rest is for the one being read, and for bzip2.
+_WRITING_BYTES, _MEMORY_BYTES = 4 * PIECE, 10 * PIECE
 _PAX_METADATA = "minio.metadata."
 _META = "x-amz-meta-"
 _unpacking = 0
@@ -65,7 +67,7 @@ async def unpack(
 
     The digests of `draft` are the archive's, and the rest applies to each object.
     """
-    await transfers.admit(2 * PIECE)  # now, or load could refuse an entry after others were stored
+    await transfers.admit(_MEMORY_BYTES)  # now, or load could refuse one of the later entries
     with _slot(), closing(await asyncio.to_thread(Spool, store.config.home / "tmp")) as spool:
         etag = await _receive(store, body, draft, spool)
         # The request's own look-up may be old, and no commit would check it again.
@@ -141,6 +143,7 @@ class _Unpacking:
             draft, headers=of_entries, content_md5=None, sha256=None, checksum=None
         )
         self._writes: dict[str, asyncio.Task[None]] = {}
+        self._sizes: dict[str, int] = {}
 
     async def check(self, archive: TarReader) -> None:
         count = 0
@@ -166,16 +169,23 @@ class _Unpacking:
 
     async def _start(self, key: str, draft: Draft, content: _Content) -> None:
         # Of two entries with one name, the later one must become the current version.
-        while key in self._writes or len(self._writes) >= _WRITES_AT_ONCE:
+        while (
+            key in self._writes
+            or len(self._writes) >= _WRITES_AT_ONCE
+            or sum(self._sizes.values()) > _WRITING_BYTES - PIECE
+        ):
             await self._finish_oldest()
         if (content.length or 0) > PIECE:
             await self._put(key, content, draft)
         else:
             body = Whole(await content.read())
+            self._sizes[key] = len(body.content)
             self._writes[key] = asyncio.create_task(self._put(key, body, draft))
 
     async def _finish_oldest(self) -> None:
-        await self._writes.pop(next(iter(self._writes)))
+        key = next(iter(self._writes))
+        del self._sizes[key]
+        await self._writes.pop(key)
 
     async def _put(self, key: str, body: Body, draft: Draft) -> None:
         who = Requester(self._who.credential, self._who.client, confined_to=self._bucket.id)

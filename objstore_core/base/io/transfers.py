@@ -139,6 +139,19 @@ class Transfer:
         self.release_slot()
         return True
 
+    @property
+    def held_bytes(self) -> int:
+        """What `try_hold` has reserved."""
+        return 0 if self._whole is None else self._whole.amount
+
+    def settle(self, size_bytes: int) -> bool:
+        """Replace the admitted amount by what is in use now. False if that overdraws the pool."""
+        pool = budget.current().transfers
+        self._admitted = self._admitted or Reservation(pool, self.owner)
+        self._admitted.resize(size_bytes + _TLS_BYTES * self.flow.is_tls)
+        self.release_slot()
+        return pool.used <= pool.size
+
     def release_slot(self) -> None:
         """Stop counting as a request at work."""
         if self.has_slot and self._slots is not None:

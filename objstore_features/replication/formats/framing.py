@@ -12,6 +12,7 @@ from collections.abc import AsyncIterator
 from crc32c import crc32c
 
 from objstore_core.base.errors import BadDigest, IncompleteBody, InvalidArgument
+from objstore_core.base.io import transfers
 from objstore_core.base.io.streams import SMALL, Body, Whole
 from objstore_features.replication.formats.manifest import (
     MAX_MANIFEST_BYTES,
@@ -59,6 +60,8 @@ async def decode(body: Body, manifest_sha256: str) -> tuple[Manifest, Body]:
         raise IncompleteBody()
     content = (_Content if manifest.piece is None else _Blocks)(reader, manifest.request_bytes)
     if manifest.request_bytes > SMALL:
+        if manifest.piece is not None:  # a block is gathered and joined before it is verified
+            await transfers.admit(transfers.UPLOAD_BYTES + 2 * BLOCK_BYTES)
         return manifest, content
     whole = bytearray()
     while piece := await content.read():

@@ -4,9 +4,11 @@ import asyncio
 import errno
 import hashlib
 import random
+import re
 import socket
 import tarfile
 from contextlib import asynccontextmanager, closing
+from types import SimpleNamespace
 
 import pytest
 
@@ -17,7 +19,7 @@ from objstore_api.s3.gateway import Gateway
 from objstore_api.s3.http.acceptor import Acceptor
 from objstore_api.s3.http.connections import Connections
 from objstore_core.base.config import Config
-from objstore_core.base.io import bridge, transfers
+from objstore_core.base.io import bridge, responses, transfers
 from objstore_core.base.io.streams import Whole
 from objstore_core.base.names import new_id
 from objstore_core.base.observability import metrics
@@ -277,3 +279,26 @@ def test_a_newcomer_is_closed_only_if_all_connections_are_busy(run):
             writer.close()
 
     run(scenario, 1)
+
+
+@pytest.mark.parametrize("has_disk", [True, False])
+def test_a_listing_without_memory_is_sent_from_a_file_or_refused(run, monkeypatch, has_disk):
+    disk = SimpleNamespace(total=1 << 30, free=has_disk << 40)
+    monkeypatch.setattr(responses, "shutil", SimpleNamespace(disk_usage=lambda _: disk))
+
+    async def listing(port):
+        async with port.request("GET", "") as (reader, _):
+            length = re.search(rb"Content-Length: (\d+)", await head_of(reader))[1]
+            return await reader.readexactly(int(length))
+
+    async def scenario(port):
+        for number in range(64):
+            await port.put(f"{number:01000}", b"")
+        expected = await listing(port)
+        others = [pool.try_take(pool.size) for pool in (port.budget.reads, port.budget.transfers)]
+        body = await listing(port)
+        assert body == expected if has_disk else b"SlowDown" in body
+        for one in others:
+            one.release()
+
+    run(scenario)
