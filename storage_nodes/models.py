@@ -62,6 +62,7 @@ class Node(models.Model):
         null=True, blank=True, help_text="Unix socket for clients on the same host"
     )
     host = models.TextField(db_default="", help_text="Host identifier reported by the node")
+    journal_version = models.SmallIntegerField(db_default=1, editable=False)
     key_fingerprint = models.TextField(db_default="", editable=False)
     state = models.TextField(choices=State.choices, db_default="up")
     last_seen = models.DateTimeField(null=True)

@@ -16,6 +16,8 @@ MIRROR_2 = "mirror_2"
 CONFLICT = "conflict"
 # Kinds of bucket document that an earlier release would silently ignore.
 ENFORCED_DOCUMENTS = ("audit", "iceberg", "mfa_delete", CONFLICT)
+# The newest version of docs/formats/journal.md that this release reads.
+JOURNAL_VERSION = 2
 # What a peer must support before it is used. Nodes report this for their hosts, and so do cells.
 FEATURES = (
     ACCESS_LEVELS,

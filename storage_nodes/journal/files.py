@@ -29,7 +29,7 @@ from storage_nodes.cluster.placement import Candidate, place_stably
 from storage_nodes.formats.shard_name import NUMBERS_OF_A_YEAR, JournalName
 from storage_nodes.journal.format import Decoder
 from storage_nodes.policy import policy
-from storage_nodes.stores.base import Buffer, ShardFile, ShardStore
+from storage_nodes.stores.base import Buffer, Purpose, ShardFile, ShardStore
 from storage_nodes.write.fanout import Fanout, Step
 
 log = logging.getLogger("journal.files")
@@ -100,6 +100,8 @@ class Writing:
         name: JournalName,
         avoided: Avoided | None = None,
         enough: int = ENOUGH,
+        *,
+        purpose: Purpose = "shard",
     ) -> "Writing":
         """QuorumNotMet when too few drives take it. Those that fail are added to `avoided`."""
         known = [drive for drive in drives if drive in stores]
@@ -107,7 +109,7 @@ class Writing:
         avoided = avoided or Avoided()
 
         async def create(drive: int) -> ShardFile:
-            return await stores[drive].create(name, purpose="shard")
+            return await stores[drive].create(name, purpose=purpose)
 
         began = clock.monotonic()
         made = await _each(known, create, name, enough=enough)

@@ -17,8 +17,9 @@ from crc32c import crc32c
 
 from objstore_core.base.errors import BadFormat, ShardCorrupt
 from storage_nodes.formats.shard_name import Kind
+from storage_nodes.journal import blocks
 
-VERSION = 1
+VERSION, COMPRESSED = 1, 2
 KNOWN_FEATURES = 0
 MOST_PAYLOAD = 256 << 20
 
@@ -54,12 +55,13 @@ class JournalHeader:
     lineage: UUID
     number: int
     after: Place
+    version: int = VERSION
 
     def pack(self) -> bytes:
         """The header as bytes."""
         packed = _HEADER.pack(
             _MAGIC[self.kind],
-            VERSION,
+            self.version,
             HEADER_SIZE,
             0,
             self.cluster.bytes,
@@ -78,7 +80,7 @@ def parse_header(block: bytes) -> JournalHeader:
     magic, version, length, features, cluster, lineage, number, xid, row, checksum = (
         _HEADER.unpack_from(block)
     )
-    if version != VERSION or length != HEADER_SIZE or features & ~KNOWN_FEATURES:
+    if version not in (VERSION, COMPRESSED) or length != HEADER_SIZE or features & ~KNOWN_FEATURES:
         raise BadFormat(
             "The journal file has a newer format; upgrade objstore.",
             version=version,
@@ -92,6 +94,7 @@ def parse_header(block: bytes) -> JournalHeader:
         lineage=UUID(bytes=lineage),
         number=number,
         after=Place(xid, row),
+        version=version,
     )
 
 
@@ -127,12 +130,16 @@ class Entry(NamedTuple):
 
 
 class Encoder:
-    """The bytes of one file, piece by piece: `head`, `entry` as often as wanted, `foot`."""
+    """The bytes of one file, piece by piece: `head`, `entry` as often as wanted, `foot`.
+
+    `length` counts the entries' bytes before compression, and `stored_bytes` after it.
+    """
 
     def __init__(self, header: JournalHeader) -> None:
         self.header = header
         self.count = 0
-        self.length = 0
+        self.length = self.stored_bytes = 0
+        self._block = bytearray()
         self._last = header.after
         self._checksum = 0
 
@@ -154,20 +161,27 @@ class Encoder:
         self.count += 1
         self.length += len(packed)
         self._last = Place(xid, row)
+        if self.header.version == COMPRESSED:
+            self._block += packed
+            whole_bytes = len(self._block) - len(self._block) % blocks.BLOCK_BYTES
+            packed = blocks.pack(self._block[:whole_bytes]) if whole_bytes else b""
+            del self._block[:whole_bytes]
+        self.stored_bytes += len(packed)
         return packed
 
     def foot(self) -> bytes:
         """Nothing may be added afterwards."""
+        rest = blocks.pack(self._block)
         packed = _FOOTER.pack(
             *self._last,
             self.count,
-            self.length,
+            self.stored_bytes + len(rest),
             self._checksum,
             0,
             _END_MAGIC[self.header.kind],
         )
         own = crc32c(packed[:_FOOTER_CRC_AT])
-        return packed[:_FOOTER_CRC_AT] + _CRC.pack(own) + packed[-8:]
+        return rest + packed[:_FOOTER_CRC_AT] + _CRC.pack(own) + packed[-8:]
 
 
 class Decoder:
@@ -179,7 +193,7 @@ class Decoder:
 
     def __init__(self, size: int) -> None:
         self._size = size
-        self._buffer = bytearray()
+        self._buffer, self._entries = bytearray(), bytearray()
         self._at = 0
         self._checksum = 0
         self._count = 0
@@ -202,38 +216,49 @@ class Decoder:
                 return
             self._header = parse_header(bytes(self._buffer[:HEADER_SIZE]))
             self._take(HEADER_SIZE)
-        view = bytes(self._buffer)
-        used = 0
-        while (found := self._entry(view, used)) is not None:
-            entry, after = found
-            used = after
-            self._count += 1
-            yield entry
-        self._checksum = crc32c(view[:used], self._checksum)
-        self._take(used)
+        while content := self._next_content():
+            self._checksum = crc32c(content, self._checksum)
+            self._entries += content
+            used = 0
+            while (found := self._entry(used)) is not None:
+                entry, used = found
+                self._count += 1
+                yield entry
+            del self._entries[:used]
 
     def finish(self) -> JournalFooter:
         """The footer, once every byte was fed."""
         header = self.header
-        if self._at != self._stop or len(self._buffer) != FOOTER_SIZE:
+        if self._entries or self._at != self._stop or len(self._buffer) != FOOTER_SIZE:
             raise ShardCorrupt("The journal file ends within an entry.", number=header.number)
         footer = parse_footer(bytes(self._buffer), header.kind, self._size)
         if (footer.checksum, footer.count) != (self._checksum, self._count):
             raise ShardCorrupt("The journal entries failed their checksum.", number=header.number)
         return footer
 
-    def _entry(self, view: bytes, start: int) -> tuple[Entry, int] | None:
-        left = self._stop - self._at - start
-        if left == 0 or len(view) - start < _ENTRY.size:
+    def _next_content(self) -> bytes:
+        """The next bytes of entries that have been fed."""
+        if (left := self._stop - self._at) <= 0:
+            return b""
+        if self.header.version == COMPRESSED:
+            content, stored_bytes = blocks.unpack(self._buffer) or (b"", 0)
+        else:
+            stored_bytes = len(content := bytes(self._buffer[:left]))
+        self._take(stored_bytes)
+        return content
+
+    def _entry(self, start: int) -> tuple[Entry, int] | None:
+        view = self._entries
+        if len(view) - start < _ENTRY.size:
             return None
         length, checksum, xid, row = _ENTRY.unpack_from(view, start)
         body = start + _ENTRY.size
         after = body + length + (-length % 8)
-        if after - start > left:
-            raise ShardCorrupt("An entry of the journal file is longer than the file.")
+        if length > MOST_PAYLOAD:
+            raise ShardCorrupt("An entry of the journal file has an impossible length.")
         if after > len(view):
             return None
-        payload = view[body : body + length]
+        payload = bytes(view[body : body + length])
         if crc32c(payload, row & _LOW_32) != checksum:
             raise ShardCorrupt("A journal entry failed its checksum.", id=row)
         return Entry(xid, row, payload), after

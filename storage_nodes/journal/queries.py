@@ -18,6 +18,7 @@ from psycopg import sql
 
 from objstore_core.base.config import config
 from objstore_core.base.db import conninfo
+from objstore_core.base.version import JOURNAL_VERSION
 from objstore_core.django_helpers import statements
 from storage_nodes.formats.shard_name import NUMBERS_OF_A_YEAR
 from storage_nodes.journal import feed, schema
@@ -40,7 +41,9 @@ SELECT lineage, origin, origin = journal_origin() AND NOT EXISTS (
        coalesce(snapshot_at NOT BETWEEN now() - interval '1 day' AND now(), true),
        coalesce(tended NOT BETWEEN now() - make_interval(secs => %(tend_s)s) AND now(), true),
        schema.id, snapshot_schema IS DISTINCT FROM snapshot || '/' || schema.id,
-       EXISTS (SELECT FROM journal_placement WHERE drives = '{}' AND last_number >= snapshot)
+       EXISTS (SELECT FROM journal_placement WHERE drives = '{}' AND last_number >= snapshot),
+       (SELECT coalesce(min(journal_version), 1) FROM node
+         WHERE id IN (SELECT node_id FROM drive WHERE state <> 'removed'))
 FROM journal_state s, (SELECT md5(%(tables)s || max(id)) AS id FROM django_migrations) schema
 """
 # Its snapshot is still to come and will hold all that has ended by now.
@@ -154,6 +157,8 @@ class State:
     schema_changed: bool
     # The last listing found no copy of a file that a rebuild needs.
     file_is_missing: bool
+    # The newest format that every host reads.
+    version: int = 1
 
 
 def state(tend_s: float) -> State | None:
@@ -178,6 +183,7 @@ def state(tend_s: float) -> State | None:
         schema=row[13],
         schema_changed=row[14],
         file_is_missing=row[15],
+        version=min(row[16], JOURNAL_VERSION),
     )
 
 
@@ -249,6 +255,16 @@ def finish_snapshot(known: State, number: int, length: int) -> None:
         before=known.bytes,
         schema=known.schema,
     )
+
+
+def recorded_versions() -> int:
+    """How many versions the store had when its usage was last summed up."""
+    return int(statements.one("SELECT coalesce(sum(versions), 0) FROM usage"))
+
+
+def request_snapshot() -> None:
+    """Make one due."""
+    statements.changed("UPDATE journal_state SET snapshot_schema = NULL")
 
 
 def tended() -> None:

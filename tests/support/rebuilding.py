@@ -50,7 +50,8 @@ def register(storage: MemoryStorage, zones: int = 3) -> None:
     for zone in range(1, zones + 1):
         _ask("INSERT INTO zone (id, name) VALUES (%s, %s)", zone, f"zone-{zone}")
         _ask(
-            "INSERT INTO node (id, name, zone_id, address) VALUES (%s, %s, %s, %s)",
+            "INSERT INTO node (id, name, zone_id, address, journal_version)"
+            " VALUES (%s, %s, %s, %s, 2)",
             UUID(int=zone),
             f"node-{zone}",
             zone,

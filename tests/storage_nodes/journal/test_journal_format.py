@@ -5,6 +5,8 @@ earlier version wrote stays readable (tests/golden).
 from __future__ import annotations
 
 import io
+import random
+from dataclasses import replace
 from pathlib import Path
 from uuid import UUID
 
@@ -31,6 +33,7 @@ GOLDEN = REPOSITORY / "tests" / "golden" / "journal-1"
 HEADER = JournalHeader(
     kind="jrn", cluster=UUID(int=7), lineage=UUID(int=8), number=3, after=Place(10, 20)
 )
+COMPRESSED = replace(HEADER, version=2)
 ENTRIES = [Entry(11, 21, b'{"kind":"put"}'), Entry(11, 25, b""), Entry(15, 22, b"x" * 5000)]
 
 
@@ -102,8 +105,9 @@ def test_pieces_of_any_length_give_the_same_entries(entries: list[Entry], piece:
     assert found == entries
 
 
-def test_any_flipped_byte_is_noticed() -> None:
-    content = written([Entry(11, 21, b"abc"), Entry(12, 22, b"defghijk")])
+@pytest.mark.parametrize("header", [HEADER, COMPRESSED])
+def test_any_flipped_byte_is_noticed(header) -> None:
+    content = written([Entry(11, 21, b"abc"), Entry(12, 22, b"defghijk")], header)
     unnoticed = []
     for at in range(len(content)):
         damaged = bytearray(content)
@@ -135,7 +139,7 @@ def test_an_entry_put_in_another_place_is_noticed() -> None:
 
 def test_a_newer_format_is_refused_by_its_version() -> None:
     content = bytearray(written(ENTRIES))
-    content[8] = 2
+    content[8] = 3
 
     with pytest.raises(BadFormat, match="newer"):
         read(bytes(content))
@@ -157,3 +161,28 @@ def test_every_file_an_earlier_version_wrote_is_read(file: Path) -> None:
     assert str(JournalName.parse(file.name)) == file.name
     assert parse_header(content).number == JournalName.parse(file.name).number
     assert all(entry.payload.startswith(b"{") for entry in read(content))
+
+
+@pytest.mark.parametrize("piece", [999, 8 << 20])
+@pytest.mark.parametrize("size", [0, (1 << 20) - 24, 3 << 20])
+def test_compressed_entries_may_span_blocks(size, piece):
+    entries = [Entry(11, 1, random.Random(1).randbytes(size)), *ENTRIES]
+    content = written(entries, COMPRESSED)
+
+    assert list(decode(len(content), io.BytesIO(content).read, piece)) == entries
+    assert len(content) < size + 1000
+
+
+def test_a_compressed_file_cut_anywhere_is_refused():
+    content = written(ENTRIES, COMPRESSED)
+    for length in range(len(content)):
+        with pytest.raises((ShardCorrupt, BadFormat)):
+            read(content[:length])
+
+
+@pytest.mark.parametrize("file", sorted(GOLDEN.glob("*-*")), ids=lambda file: file.name)
+def test_the_golden_files_of_both_versions_have_the_same_entries(file):
+    plain, compressed = file.read_bytes(), (GOLDEN.with_name("journal-2") / file.name).read_bytes()
+
+    assert parse_header(compressed) == replace(parse_header(plain), version=2)
+    assert read(compressed) == read(plain)

@@ -37,7 +37,7 @@ from storage_nodes.journal import feed
 from storage_nodes.journal import files as journal_files
 from storage_nodes.journal import queries as rows
 from storage_nodes.journal.files import COPIES, new_attempt
-from storage_nodes.journal.format import Encoder, JournalHeader, Place
+from storage_nodes.journal.format import FOOTER_SIZE, HEADER_SIZE, Encoder, JournalHeader, Place
 from storage_nodes.models import DivergedRow
 from workers.handlers.journaling.journal_copies import Spreader, placements
 from workers.helpers.storage import Storage, run, start, storage
@@ -56,6 +56,8 @@ MOST_CHANGES = 20_000
 MOST_BYTES = 20 << 20
 # A snapshot pays when replaying what came since costs as much as loading it.
 LEAST_BYTES = 16 << 20
+# An upper estimate of a version and its extent in a snapshot.
+_VERSION_BYTES = 2000
 MOST_SEGMENTS = 10_000
 TEND_EVERY_S = 60.0
 # While files could be spread more widely.
@@ -86,6 +88,8 @@ class Batch:
     content: bytes
     count: int
     reached: Place
+    # Before compression, which is what a replay costs.
+    size_bytes: int = 0
 
 
 @handles(JOURNAL)
@@ -162,7 +166,7 @@ def _copy_all(here: Storage, done: int, *, may_end: bool = True) -> Generator[St
     while file := copy_next(lineage(here), here):
         done += file.count
         yield Step(done=done, cursor=done if may_end else None)
-        if file.count < MOST_CHANGES and len(file.content) < MOST_BYTES:
+        if file.count < MOST_CHANGES and file.size_bytes < MOST_BYTES:
             break
     return done
 
@@ -177,7 +181,7 @@ def copy_next(known: rows.State, here: Storage) -> Batch | None:
     PUBLISHED.hit()
     journal_placement.add("jrn", held, batch.name.number)
     # Somebody else may have been faster: what we wrote are duplicates then.
-    rows.advance(known, batch.reached, len(batch.content))
+    rows.advance(known, batch.reached, batch.size_bytes)
     return batch
 
 
@@ -193,13 +197,15 @@ def encode_next(known: rows.State, here: Storage) -> Batch | None:
         lineage=known.lineage,
         number=known.number + 1,
         after=known.reached,
+        version=known.version,
     )
     encoder = Encoder(header)
     pieces = [encoder.head()]
     pieces += [encoder.entry(xid, row, payload.encode()) for xid, row, payload in found]
     pieces.append(encoder.foot())
     name = JournalName(header.number, new_attempt(), "jrn")
-    return Batch(name, b"".join(pieces), encoder.count, Place(found[-1][0], found[-1][1]))
+    size_bytes = HEADER_SIZE + encoder.length + FOOTER_SIZE
+    return Batch(name, b"".join(pieces), encoder.count, Place(*found[-1][:2]), size_bytes)
 
 
 def take_snapshot(known: rows.State, here: Storage, check: Callable[[], None]) -> int:
@@ -214,6 +220,8 @@ def take_snapshot(known: rows.State, here: Storage, check: Callable[[], None]) -
     COMPLETE.hit()
     journal_placement.add("snap", written.holders, written.number)
     rows.finish_snapshot(known, written.number, written.size_bytes)
+    if known.snapshot_bytes > LEAST_BYTES + 4 * written.size_bytes:
+        rows.request_snapshot()  # the larger files can go only once there are two newer snapshots
     return int(written.rows)
 
 
@@ -223,12 +231,21 @@ def _snapshot_is_due(known: rows.State) -> bool:
     if not known.segments:
         return False
     large = known.bytes >= max(LEAST_BYTES, known.snapshot_bytes)
-    return large or known.segments >= MOST_SEGMENTS or known.snapshot_is_old
+    return large or known.segments >= MOST_SEGMENTS or known.snapshot_is_old or _has_shrunk(known)
+
+
+def _has_shrunk(known: rows.State) -> bool:
+    """Whether deletes have made most of the last snapshot needless."""
+    if known.snapshot_bytes < LEAST_BYTES or known.bytes < known.snapshot_bytes // 8:
+        return False
+    return rows.recorded_versions() * _VERSION_BYTES < known.snapshot_bytes // 4
 
 
 def _drives(here: Storage, kind: Kind) -> list[int]:
-    """Where such a file belongs. Full drives take changes, a snapshot needs room."""
-    able = here.writable() if kind == "snap" else here.for_journal()
+    """Where such a file belongs. A snapshot goes to full drives only for lack of others."""
+    able = here.for_journal()
+    if kind == "snap" and len(roomy := here.writable()) >= min(COPIES.width, len(able)):
+        able = roomy
     prompt = here.avoided.filter(able, COPIES.width)
     return journal_files.drives_for(prompt, here.cluster, silent=here.silent())
 

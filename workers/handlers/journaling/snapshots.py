@@ -22,6 +22,7 @@ from storage_nodes.journal.checking.database import CheckedSnapshot, Pace
 from storage_nodes.journal.checking.sources import Nodes
 from storage_nodes.journal.files import Writing, new_attempt
 from storage_nodes.journal.format import Encoder, JournalHeader
+from storage_nodes.stores.base import Purpose
 from workers.helpers.storage import Storage, run
 
 _PIECE_BYTES = 1 << 20
@@ -50,11 +51,14 @@ def write(known: queries.State, here: Storage, drives: Sequence[int], pace: Pace
                 lineage=known.lineage,
                 number=known.number + 1,
                 after=after,
+                version=known.version,
             )
             with closing(CheckedSnapshot(Nodes(here.stores), pace)) as snapshot:
                 if snapshot.journal_problem and known.number:
                     _require_other_evidence(known, snapshot, writer, pace)
-                written = _write_rows(header, snapshot, here, drives)
+                written = _write_rows(
+                    header, snapshot, here, drives, is_first=known.snapshot is None
+                )
                 snapshot.settle(writer)
                 return written
     except (DatabaseDamaged, psycopg.Error) as error:
@@ -80,11 +84,18 @@ def _has_fresh_pages() -> bool:
 
 
 def _write_rows(
-    header: JournalHeader, snapshot: CheckedSnapshot, here: Storage, drives: Sequence[int]
+    header: JournalHeader,
+    snapshot: CheckedSnapshot,
+    here: Storage,
+    drives: Sequence[int],
+    *,
+    is_first: bool,
 ) -> Written:
     name, encoder = JournalName(header.number, new_attempt(), "snap"), Encoder(header)
     was_comparable = snapshot.journal_problem is None
-    writing = run(Writing.begin(here.stores, drives, name, here.avoided))
+    # Without a usable journal, nothing can be freed before this snapshot is complete.
+    purpose: Purpose = "shard" if was_comparable and not is_first else "moved"
+    writing = run(Writing.begin(here.stores, drives, name, here.avoided, purpose=purpose))
     try:
         first = f'{{"kind":"snapshot","body":{snapshot.about}}}'.encode()
         pieces = [encoder.head(), encoder.entry(0, 0, first)]
@@ -92,7 +103,7 @@ def _write_rows(
             for table, row in batch:
                 payload = f'{{"kind":"{table}","body":{row}}}'.encode()
                 pieces.append(encoder.entry(0, encoder.count, payload))
-            if encoder.length - writing.length >= _PIECE_BYTES:
+            if encoder.stored_bytes - writing.length >= _PIECE_BYTES:
                 run(writing.append([b"".join(pieces)]))
                 pieces = []
         if was_comparable and snapshot.journal_problem and not _has_fresh_pages():
