@@ -38,6 +38,7 @@ nav:
       - durability.md
       - damage.md
       - idle.md
+      - space.md
       - memory.md
       - how-to/small-host.md
       - how-to/one-disk.md

@@ -63,7 +63,7 @@ class MemoryShardStore:
             return ShardStat(size_bytes=len(self.trashed[name][1]), trashed=True, age_s=age_s)
         return None
 
-    async def trash(self, name: FileName) -> bool:
+    async def trash(self, name: FileName, *, is_replaced: bool = False) -> bool:
         self.check_writable()
         held = self.shards.pop(name, None)
         if held is None:

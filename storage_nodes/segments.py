@@ -44,6 +44,7 @@ from storage_nodes.write.segment_writer import SegmentWriter
 log = logging.getLogger(__name__)
 
 _TICK_S = 1.0
+_LEASE_TICKS = 5
 _EXPIRE_TICKS = 30
 # Coding and gathering release the GIL; more threads than cores only wait.
 _THREADS = min(4, cores())
@@ -228,10 +229,17 @@ class Segments:
             ticks += 1
             if ticks % _EXPIRE_TICKS == 0:
                 self.shards.expire()
-            if self._shortage is not None and self._shortage.drives(LEASE_SEGMENTS):
-                self.shards.forget_drives(self._shortage.drives())
-                needed = {one for stream in self._streams for one in stream.needed_segments()}
-                await self._shortage.lease(needed)
+            if self._shortage is not None:
+                await self._lease_for_readers(self._shortage, ticks)
+
+    async def _lease_for_readers(self, shortage: Shortage, ticks: int) -> None:
+        """A shortage ends grace periods, so the leases are then renewed more often."""
+        every = 1 if shortage.drives(LEASE_SEGMENTS) else _LEASE_TICKS
+        if every == 1:
+            self.shards.forget_drives(shortage.drives())
+        if ticks % every == 0:
+            needed = {one for stream in self._streams for one in stream.needed_segments()}
+            await shortage.lease(needed, 3 * every * _TICK_S)
 
 
 def _ack(ack: str) -> Ack:

@@ -1,33 +1,48 @@
-"""A file that holds disk space, so that a store can start after another program filled its disk."""
+"""When a store takes and releases the disk space that it holds for a full disk."""
 
 from __future__ import annotations
 
 import os
 import shutil
+from contextlib import suppress
 from pathlib import Path
+
+from objstore_core.base.io.ballast import FILE, SLICE_BYTES, grow, release_slice
 
 # Two WAL segments, and as much again for logs and table pages.
 SIZE_BYTES = 64 << 20
 _SMALL_DISK_BYTES = 4 << 30  # gets half of it
-_FILE = "run/ballast"
+# A WAL segment and some pages.
+_WORKING_BYTES = 24 << 20
 
 
 def keep(home: Path) -> None:
-    """Allocate the file if the disk can spare the space."""
-    file = home / _FILE
-    disk = shutil.disk_usage(home)
-    if file.exists() or disk.free < 8 * SIZE_BYTES:
-        return
-    size_bytes = SIZE_BYTES // 2 if disk.total < _SMALL_DISK_BYTES else SIZE_BYTES
-    try:
-        with file.open("wb") as opened:
-            os.posix_fallocate(opened.fileno(), 0, size_bytes)
-    except OSError:  # a quota, for example; the store works without the file
-        file.unlink(missing_ok=True)
+    """Create the file, and fill it with what a start can spare."""
+    with suppress(OSError):
+        (home / FILE).touch()
+    refill(home, leave_bytes=4 * SIZE_BYTES)
+
+
+def refill(home: Path, leave_bytes: int = 2 * SLICE_BYTES) -> None:
+    """Take free space back before another program does. A home without the file gets none."""
+    with suppress(OSError):
+        held_bytes, disk = (home / FILE).stat().st_size, shutil.disk_usage(home)
+        wanted_bytes = SIZE_BYTES // 2 if disk.total < _SMALL_DISK_BYTES else SIZE_BYTES
+        if (slices := min(wanted_bytes - held_bytes, disk.free - leave_bytes) // SLICE_BYTES) > 0:
+            grow(home, slices * SLICE_BYTES)
+
+
+def tend(home: Path) -> None:
+    """While the store runs: keep a little free for jobs, but most for requests and restarts."""
+    with suppress(OSError):
+        if shutil.disk_usage(home).free < SLICE_BYTES // 2:
+            release_slice(home, keep_bytes=_WORKING_BYTES)
+        else:
+            refill(home, leave_bytes=_WORKING_BYTES)
 
 
 def release_if_needed(home: Path) -> None:
-    """Free the space if the disk is nearly full."""
-    file = home / _FILE
-    if file.exists() and shutil.disk_usage(home).free < SIZE_BYTES:
-        file.unlink(missing_ok=True)
+    """Free all of it if the disk is nearly full."""
+    with suppress(OSError):
+        if shutil.disk_usage(home).free < SIZE_BYTES:
+            os.truncate(home / FILE, 0)

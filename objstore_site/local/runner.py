@@ -20,7 +20,7 @@ from objstore_core.base.namespace import JOINED_FILE
 from objstore_core.base.readiness_codes import NotReady, ReadinessCode
 from objstore_core.base.tls import server_context
 from objstore_site.embedded.servers import LocalServers
-from objstore_site.home import credentials, last_run, membership, remembered, run_files
+from objstore_site.home import ballast, credentials, last_run, membership, remembered, run_files
 from objstore_site.home.directory import Home
 from objstore_site.home.drives import (
     all_drives,
@@ -96,6 +96,7 @@ class Runner:
             watcher = Watcher(self.config)  # first, to notice a disk that is mounted meanwhile
             self._launch(self._prepare(), watcher, is_first_start=is_first_start)
             supervisor.is_interruptible = False
+            ballast.refill(self.home.path)
             self._serve()
         except StopRequested:
             pass
@@ -226,6 +227,7 @@ class Runner:
                 self._follower.refresh()
                 self._follower.recover_if_outdated(self.cluster)
                 self._stop_surplus_nodes()
+                ballast.tend(self.home.path)
                 self._supervisor.tick()
         except OSError as why:
             if why.errno != errno.EIO or self.cluster is not None:
@@ -253,6 +255,7 @@ class Runner:
             self.terminal.say("Stopping.")
         for helper in filter(None, (self._follower, self._damage_watch)):
             helper.cancel()
+        ballast.release_if_needed(self.home.path)  # for the journal and the last checkpoint
         self._supervisor.withdraw_roles()
         for order in sorted({child.stop_order for child in self.children}):
             if order == NODES and self._took_requests and self._supervisor.stop_signals <= 1:
@@ -265,6 +268,7 @@ class Runner:
             with suppress(OSError):
                 self.servers.stop()
                 forget_servers(self.home.path)
+        ballast.refill(self.home.path, leave_bytes=0)
         # Nothing of ours may stay, whatever became of its parent.
         marks.end_marked(self.home.path, grace_s=ORPHANS_GRACE_S)
         if had_children:

@@ -45,7 +45,7 @@ SELECT {_JOB} AND state IN ('ready', 'leased') AND last_error = ''
    AND NOT EXISTS (SELECT FROM job_family WHERE name = 'reclaim' AND paused)
 """
 _LEASE = """
-UPDATE segment SET lease_until = clock_timestamp() + interval '3 s'
+UPDATE segment SET lease_until = clock_timestamp() + make_interval(secs => %s)
  WHERE id = ANY (%s) AND state = 'dead' RETURNING id
 """
 
@@ -107,10 +107,10 @@ class Shortage:
         """Queue the job, unless it is queued or running."""
         await self._change(_REQUEST, ())
 
-    async def lease(self, segments: Collection[UUID]) -> None:
-        """Let deleted ones among these segments keep their grace period. Call it each second."""
+    async def lease(self, segments: Collection[UUID], for_s: float = 3.0) -> None:
+        """Keep the files of deleted ones among these segments."""
         if segments:
-            await self._change(_LEASE, (list(segments),))
+            await self._change(_LEASE, (for_s, list(segments)))
 
     async def _change(self, statement: str, parameters: tuple[object, ...]) -> None:
         try:

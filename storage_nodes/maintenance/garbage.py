@@ -27,12 +27,20 @@ UNLINKING = declare("collect.unlinking", point="C13", doc="before trash is unlin
 PAGE = 500
 
 
-async def trash(row: RetiredRow, drives: Sequence[int], stores: Mapping[int, ShardStore]) -> bool:
+async def trash(
+    row: RetiredRow,
+    drives: Sequence[int],
+    stores: Mapping[int, ShardStore],
+    *,
+    is_replaced: bool = False,
+) -> bool:
     """Trash the row's files on these drives (by index; 0: none). False: some could not be asked."""
 
     async def one(index: int, drive: int) -> bool:
         try:
-            await stores[drive].trash(ShardName(row.segment, row.epoch, index))
+            await stores[drive].trash(
+                ShardName(row.segment, row.epoch, index), is_replaced=is_replaced
+            )
         except (StoreError, OSError, KeyError):
             return False
         return True
@@ -64,7 +72,7 @@ async def empty(store: ShardStore, *, keep_s: float, least_s: float, fraction: f
     """
     await UNLINKING.reach()
     gone = await store.empty_trash(keep_s)
-    while keep_s > least_s:
+    while keep_s > least_s and fraction < 1:
         space = await store.space()
         if space.trash_bytes <= fraction * space.size_bytes:
             break

@@ -17,6 +17,7 @@ from objstore_core.base.io.files import NO_DIRECTORY_SYNC
 Buffers = Sequence[bytes | bytearray | memoryview]
 
 _libc = ctypes.CDLL(None, use_errno=True)
+_RESERVED_INODES, _BYTES_PER_LAST_INODE = 256, 512 << 10
 _KEEP_SIZE = 1
 _SYNC_FILE_RANGE_WRITE = 2
 # AT_FDCWD: paths that are absolute anyway.
@@ -143,7 +144,10 @@ class Disk:
     def room(self, fd: int) -> tuple[int, int]:
         """Size of the file system and what an ordinary user may still take, in bytes."""
         found = os.fstatvfs(fd)
-        return found.f_blocks * found.f_frsize, found.f_bavail * found.f_frsize
+        available = found.f_bavail * found.f_frsize
+        if lacks_inodes(found):  # the rest is for the journal and the database
+            available = min(available, found.f_favail * _BYTES_PER_LAST_INODE)
+        return found.f_blocks * found.f_frsize, available
 
     def mkdir(self, path: str, *, root: int) -> None:
         os.mkdir(path, 0o700, dir_fd=root)
@@ -160,6 +164,11 @@ class Disk:
 
     def unlink(self, path: str, *, root: int) -> None:
         os.unlink(path, dir_fd=root)
+
+
+def lacks_inodes(found: os.statvfs_result) -> bool:
+    """Some file systems have no such limit, and report none in all, or a made-up few."""
+    return found.f_favail < min(_RESERVED_INODES, found.f_files // 8)
 
 
 def fall_back_to_cache(fd: int, error: OSError) -> bool:

@@ -28,6 +28,7 @@ from objstore_core.base.errors import (
     StoreError,
 )
 from objstore_core.base.settings.sections import drive_reserve
+from storage_nodes import space_policy
 from storage_nodes.formats.shard_name import BackupName, FileName, JournalName, ShardName
 from storage_nodes.node import listing, write_test
 from storage_nodes.node.disk import OUT_OF_SPACE, SHORT_OF_SOMETHING, Disk, OwnedFd, SyncFailed
@@ -38,6 +39,7 @@ from storage_nodes.node.history_mark import HistoryMark, Mark
 from storage_nodes.node.identity import Identity
 from storage_nodes.node.naming import Naming
 from storage_nodes.node.page import GONE, Page
+from storage_nodes.node.promised_space import PromisedSpace
 from storage_nodes.node.trash import Trash
 from storage_nodes.stores.base import Buffer, Purpose, ShardStat, Space
 from storage_nodes.volumes.volume import Volume
@@ -75,16 +77,14 @@ class DriveLimits:
     ) -> int:
         """What stays free of a file system of that size.
 
-        Objects are deleted and keys disabled while drives are full: the journal's changes, which
-        have to tell of it, may take half of what is kept from everything else. What is deleted of
-        small objects frees no room before the others have moved: they may take a quarter, or
-        nearly half of a reserve whose quarter would not hold a segment.
+        What frees space may take from it: the journal's changes and a snapshot that they wait for
+        all of it, other snapshots half, and compaction a quarter, or up to three if it is small.
         """
         kept = drive_reserve(size_bytes, self.reserve_fraction, self.reserve_bytes)
-        if isinstance(name, JournalName) and name.kind == "jrn":
-            return kept // 2
+        if isinstance(name, JournalName):
+            return 0 if name.kind == "jrn" or purpose == "moved" else kept // 2
         if purpose == "moved":
-            return min(kept * 3 // 4, max(kept * 9 // 16, kept - _ROOM_TO_MOVE))
+            return min(kept * 3 // 4, max(kept // 4, kept - _ROOM_TO_MOVE))
         return kept
 
 
@@ -119,6 +119,7 @@ class Drive:
         self.history = HistoryMark(disk, root)
         self.device = volume.device if volume else os.fstat(root.fd).st_dev
         self.disks = volume.disks if volume else ()
+        self._promised = PromisedSpace()
         self._write_test_at: float | None = 0.0
 
     # -- writing ------------------------------------------------------------------------------
@@ -134,6 +135,7 @@ class Drive:
             try:
                 if size_bytes:
                     self.disk.allocate(file.fd.fd, size_bytes, as_length=purpose == "pack")
+                    self._promised.add(file.fd, size_bytes)
                     self._make_room(0, name, purpose)  # others may have allocated at the same time
                 if header:
                     self.disk.write(file.fd.fd, 0, [header])
@@ -177,6 +179,7 @@ class Drive:
                 self.check_writable()
                 self._check_current(file)
                 self.disk.trim(file.fd.fd, size_bytes)
+        self._promised.discard(file.fd)
         self._drafts.discard(file)
 
     def descriptor(self, file: OpenFile) -> int:
@@ -241,11 +244,11 @@ class Drive:
 
     # -- removing -----------------------------------------------------------------------------
 
-    def trash(self, name: FileName) -> bool:
+    def trash(self, name: FileName, *, is_replaced: bool = False) -> bool:
         with self._guard("trash"), self._folders.pinned(name.folder):
             if not isinstance(name, BackupName):
                 self._check_removable()
-                return self.trash_bin.put(name)
+                return self.trash_bin.put(name, is_replaced=is_replaced)
             # In the trash, an expired backup would displace the shards that newer ones need.
             try:
                 self.disk.unlink(name.path, root=self._root.fd)
@@ -269,10 +272,14 @@ class Drive:
             if not self.history.may_remove:
                 return
             self.trash_bin.unlink_older(self._limits.trash_s, trusts_downtime=False)
-            space = self.space()
-            # A quarter of what is left at most: a nearly full drive needs its room for shards.
-            cap = min(self._limits.trash_fraction * space.size_bytes, space.free_bytes / 4)
-            self.trash_bin.shrink(at_most=int(cap / max(sharers, 1)))
+            space, sharers = self.space(), max(sharers, 1)
+            allowed = space_policy.allowance(
+                space.size_bytes,
+                space.free_bytes + sharers * space.trash_bytes,
+                trash_fraction=self._limits.trash_fraction,
+            )
+            self.trash_bin.shrink_replaced(allowed.replaced_bytes // sharers)
+            self.trash_bin.shrink(at_most=allowed.trash_bytes // sharers)
 
     def mark(self, seen: Mark | None, new: Mark, *, may_remove: bool) -> bool:
         """See `HistoryMark.advance`."""
@@ -380,6 +387,7 @@ class Drive:
     def _lacking(self, size_bytes: int, name: FileName, purpose: Purpose) -> int:
         """How much has to go before that file may have so much more."""
         size, available = self.disk.room(self._root.fd)
+        available -= self._promised.unwritten_bytes()
         return size_bytes - (available - self._limits.reserve(size, name, purpose))
 
     @contextmanager

@@ -253,7 +253,8 @@ class HttpDoor:
     async def _trash(self, request: web.Request) -> web.Response:
         name = _shard(request)
         slot = self._allowed(request, "trash", name)
-        return _json(await _in_drive(slot, lambda drive: drive.trash(name)))
+        is_replaced = request.query.get("replaced") == "1"
+        return _json(await _in_drive(slot, lambda one: one.trash(name, is_replaced=is_replaced)))
 
     async def _restore(self, request: web.Request) -> web.Response:
         name = _shard(request)

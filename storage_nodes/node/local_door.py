@@ -255,7 +255,7 @@ def _do_plain(
             found = drive.stat(_named(name))
             return found.told() if found else None
         case "trash":
-            return drive.trash(_named(name))
+            return drive.trash(_named(name), is_replaced=bool(arguments.get("replaced")))
         case "restore":
             return drive.restore(_named(name))
         case "empty_trash":

@@ -43,6 +43,12 @@ class _Entry:
     # When this process first saw it, by the monotonic clock, and how old it seemed then.
     seen_at: float = field(default_factory=clock.monotonic)
     seen_age_s: float = 0.0
+    # Its bytes are in other files. This is not stored, so a restart errs towards keeping it.
+    is_replaced: bool = False
+
+    @property
+    def serves_restores(self) -> bool:
+        return isinstance(self.name, ShardName) and not self.is_replaced
 
     def age_s(self, *, trusts_downtime: bool) -> float:
         """A jump of the clock while this process runs does not count."""
@@ -100,7 +106,7 @@ class Trash:
             entry = self._entries.get(name)
         return entry.path if entry else None
 
-    def put(self, name: FileName) -> bool:
+    def put(self, name: FileName, *, is_replaced: bool = False) -> bool:
         """Move a published shard here, durably; False when there is none.
 
         Raises `NoSpaceToCopy` if it has to stay where it is. The caller tries again later.
@@ -108,7 +114,7 @@ class Trash:
         # Nothing is moved into a folder that a power cut could take away.
         self._folders.make_durable(FOLDER)
         with self._lock:
-            entry = self._entry(name)
+            entry = self._entry(name, is_replaced=is_replaced)
             if entry is None:
                 return False
             try:
@@ -181,20 +187,31 @@ class Trash:
         return sum(self._unlink_if_there(entry) is not None for entry in old)
 
     def shrink(self, *, at_most: int, but_at_least: int = 0) -> int:
-        """Delete oldest first until at most `at_most` bytes are left and `but_at_least` bytes
-        were freed; how many bytes were freed."""
+        """Delete replaced files and then the oldest, until at most `at_most` bytes are left and
+        `but_at_least` bytes were freed; how many bytes were freed."""
         freed = 0
         if self._waiting:
             self._expire_waiting(at_most - self.size_bytes, but_at_least - self.size_bytes)
         if self.size_bytes <= at_most and not but_at_least:
             return freed
         with self._lock:
-            oldest_first = sorted(self._entries.values(), key=lambda each: each.at_ms)
-        for entry in oldest_first:
+            entries = sorted(self._entries.values(), key=lambda e: (e.serves_restores, e.at_ms))
+        for entry in entries:
             if self.size_bytes <= at_most and freed >= but_at_least:
                 break
             freed += self._unlink_if_there(entry) or 0
         return freed
+
+    def shrink_replaced(self, at_most: int) -> None:
+        """Limit the bytes of the files that no restore needs."""
+        if self.size_bytes <= at_most:
+            return
+        with self._lock:
+            entries = [one for one in self._entries.values() if not one.serves_restores]
+        left_bytes = sum(one.size_bytes or 0 for one in entries)
+        for entry in sorted(entries, key=lambda one: one.at_ms):
+            if left_bytes > at_most:
+                left_bytes -= self._unlink_if_there(entry) or 0
 
     def _expire_waiting(self, room_bytes: int, needed_bytes: int) -> None:
         """Let the next `put` unlink what the trash would not have kept either."""
@@ -206,7 +223,7 @@ class Trash:
                     self._expired.add(name)
                     excess_bytes -= entry.size_bytes or 0
 
-    def _entry(self, name: FileName) -> _Entry | None:
+    def _entry(self, name: FileName, *, is_replaced: bool = False) -> _Entry | None:
         """Where the file of that name goes now; None when there is none."""
         try:
             found = os.stat(name.path, dir_fd=self._root.fd)
@@ -214,7 +231,7 @@ class Trash:
             return None
         older = self._entries.get(name)
         at_ms = max(int(clock.timestamp() * 1000), older.at_ms + 1 if older else 0)
-        return _Entry(name, at_ms, found.st_blocks * 512)
+        return _Entry(name, at_ms, found.st_blocks * 512, is_replaced=is_replaced)
 
     def _enter(self, entry: _Entry) -> None:
         """Of one name the newest is kept."""
@@ -236,8 +253,9 @@ class Trash:
         with self._lock:
             now = self._entries.get(entry.name)
             is_there = now is not None and now.at_ms == entry.at_ms and self._unlink(now)
-            if is_there and isinstance(entry.name, ShardName):
+            if is_there and entry.serves_restores:
                 self._record_purge(entry.at_ms)
+            if is_there and isinstance(entry.name, ShardName):
                 self._folders.remove_if_empty(entry.name.folder)
         return size_bytes if is_there else None
 

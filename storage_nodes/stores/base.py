@@ -165,10 +165,11 @@ class ShardStore(Protocol):
     async def stat(self, name: FileName) -> ShardStat | None:
         """None when the drive holds it neither under its name nor in the trash."""
 
-    async def trash(self, name: FileName) -> bool:
+    async def trash(self, name: FileName, *, is_replaced: bool = False) -> bool:
         """Take the name away, durably; the bytes stay restorable for a while.
 
-        False when there was nothing under that name. Works on a full drive.
+        False when there was nothing under that name. Works on a full drive. A file that
+        `is_replaced` by others with the same bytes is purged first.
         """
 
     async def restore(self, name: FileName) -> bool:

@@ -228,8 +228,9 @@ class HttpShardStore:
                 return orjson.loads(place[: await channel.request([frame], [place])])
         return await self.of_shard("GET", name, "stat")
 
-    async def trash(self, name: FileName) -> bool:
-        return bool(await self.of_shard("POST", name, "trash"))
+    async def trash(self, name: FileName, *, is_replaced: bool = False) -> bool:
+        query = {"replaced": "1"} if is_replaced else None
+        return bool(await self.of_shard("POST", name, "trash", query))
 
     async def restore(self, name: FileName) -> bool:
         return bool(await self.of_shard("POST", name, "restore"))

@@ -114,8 +114,8 @@ class LocalShardStore:
         found, _ = await link.ask("stat", name, {}, timeout_s=self.timeout_s)
         return ShardStat.heard(found) if found else None
 
-    async def trash(self, name: FileName) -> bool:
-        done, _ = await self._ask("trash", name, {})
+    async def trash(self, name: FileName, *, is_replaced: bool = False) -> bool:
+        done, _ = await self._ask("trash", name, {"replaced": is_replaced})
         return bool(done)
 
     async def restore(self, name: FileName) -> bool:

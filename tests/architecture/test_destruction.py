@@ -18,7 +18,7 @@ PATTERNS = {
     ".write_": r"\.write_(text|bytes)\(",
     "damaged_files.renew": r"damaged_files\.renew\b",
     "set_aside(": r"\bset_aside\(",
-    "trash": r"\.(empty_)?trash\(|trash_bin\.(put|shrink|supplant)\(",
+    "trash": r"\.(empty_)?trash\(|trash_bin\.(put|shrink\w*|supplant)\(",
     "move": r"\b(os\.remove|shutil\.move|drives\.remove|move_named|remove_version)\("
     r"|mirror_remove\(|remove_some\(|SET state = 'removed'",
     "delete": r"\b(storage|destination|tier|drive|files|bucket)\.delete\(|\.delete_step\b"

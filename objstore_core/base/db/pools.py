@@ -24,12 +24,13 @@ from psycopg.adapt import AdaptersMap
 from psycopg.pq import ExecStatus, TransactionStatus
 from psycopg.types.json import set_json_dumps, set_json_loads
 
-from objstore_core.base.config import Database
+from objstore_core.base.config import Database, config
 from objstore_core.base.db.conninfo import of_data_path, reapply_options
 from objstore_core.base.db.failover import RETRY_EVERY_S, Outage
 from objstore_core.base.db.prepared import Prepared
 from objstore_core.base.db.primary import connect_to_first, split_hosts
 from objstore_core.base.errors import DatabaseUnavailable, SlowDown, UnknownOutcome
+from objstore_core.base.io import ballast
 
 LOOKUP, COMMIT, WAITING = "lookup", "commit", "waiting"
 LISTING, MISC = "listing", "misc"
@@ -188,7 +189,10 @@ class Lanes:
         held.was_cut_short = False
         lane.writers += writes
         try:
-            rows = await work(held)
+            try:
+                rows = await work(held)
+            except psycopg.errors.DiskFull as error:
+                rows = await _again_with_room(work, held, error)
             if writes and held.was_cut_short:
                 raise _ConnectionLost(is_stale=False, is_unsent=False)
             return rows
@@ -382,6 +386,16 @@ class _Lane:
             if not waiter.done():
                 waiter.set_result(None)
                 return
+
+
+async def _again_with_room(work: _Work, held: _Held, error: psycopg.Error) -> list[Row]:
+    """Deletes must work on a disk that another program has filled. A failure changes nothing."""
+    for _ in range(4):
+        if not ballast.release_slice(config().home):
+            break
+        with suppress(psycopg.errors.DiskFull):
+            return await work(held)
+    raise error
 
 
 def _is_answer(why: BaseException) -> bool:

@@ -291,7 +291,7 @@ class Jobs:
     compact_after_s: float = setting("600", "Minimum time since a segment's last change before it is compacted.", kind=text.number)
     erase_within_s: float = setting("2592000", "Time within which deleted bytes move to the trash, even if that frees little space (30 days); 0 leaves them to compaction.", kind=text.number)
     trash_s: float = setting("86400", "Maximum time files stay in the trash, and how long unused copies stay on remote tiers.", kind=text.number)
-    trash_fraction: float = setting("0.05", "Maximum fraction of a drive used by trash.", kind=text.fraction)
+    trash_fraction: float = setting("1", "Maximum fraction of a drive used by trash. It also [gives way](space.md) as the disk fills.", kind=text.fraction)
     scrub_period_s: float = setting("2592000", "Time within which every shard is verified (30 days).", kind=text.positive_number)
     scrub_rate: int = setting("16MiB", "Bytes per second that a scrub reads from all drives together; raised as needed to keep the period.", kind=text.size_within("1KiB", "1024GiB"))
     anti_entropy_interval_s: int = setting("86400", "Time between comparisons of all drives' file listings with the database.", kind=text.positive)

@@ -1,7 +1,7 @@
 """Reserves and WAL fit a small disk, and a store starts on a full one."""
 
+import os
 import shutil
-from types import SimpleNamespace
 
 import pytest
 
@@ -34,18 +34,56 @@ def test_the_wal_is_limited_on_a_small_or_full_disk():
     assert wal_settings(100 * GIB, 50 * GIB) == {}
 
 
-def test_an_existing_store_starts_on_a_full_disk_by_freeing_its_ballast(tmp_path, monkeypatch):
-    home, file = Home(tmp_path), tmp_path / "run" / "ballast"
-    home.prepare()
-    home.credentials.touch()
-    ballast.keep(tmp_path)
-    home.prepare()
-    size = file.stat().st_size
-    monkeypatch.setattr(
-        shutil, "disk_usage", lambda _: SimpleNamespace(free=0 if file.exists() else size)
-    )
+class SharedDisk:
+    """Another program takes whatever is free."""
 
-    home.prepare()
+    total, usable = 2 * GIB, GIB
+
+    def __init__(self, file):
+        self.file = file
+
+    @property
+    def free(self):
+        return self.usable - self.file.stat().st_size
+
+    def fill(self):
+        self.usable -= self.free
+
+
+@pytest.fixture
+def shared(tmp_path, monkeypatch):
+    Home(tmp_path).prepare()
+    Home(tmp_path).credentials.touch()
+    disk = SharedDisk(tmp_path / "run" / "ballast")
+    monkeypatch.setattr(shutil, "disk_usage", lambda _: disk)
+    return disk
+
+
+def test_an_existing_store_starts_again_and_again_on_a_full_disk(tmp_path, shared):
+    ballast.keep(tmp_path)
+    for _ in range(5):
+        shared.fill()
+        Home(tmp_path).prepare()
+        ballast.keep(tmp_path)
+        assert shared.free > 20 << 20
+        ballast.refill(tmp_path)
+
+
+def test_another_program_cannot_drain_the_ballast_of_a_running_store(tmp_path, shared):
+    ballast.keep(tmp_path)
+    for _ in range(50):
+        shared.fill()
+        ballast.tend(tmp_path)
+    assert shared.file.stat().st_size == 24 << 20
+
+    shared.usable = GIB
+    ballast.tend(tmp_path)
+    assert shared.file.stat().st_size == 32 << 20
+
+
+def test_the_ballast_is_written_where_fallocate_reserves_nothing(tmp_path, shared, monkeypatch):
+    monkeypatch.setattr(os, "posix_fallocate", lambda fd, at, size: os.ftruncate(fd, at + size))
+
     ballast.keep(tmp_path)
 
-    assert not file.exists()
+    assert shared.file.stat().st_blocks * 512 >= shared.file.stat().st_size == 32 << 20

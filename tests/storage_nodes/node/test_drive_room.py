@@ -9,6 +9,7 @@ import pytest
 
 from objstore_core.base.errors import DriveFull
 from storage_nodes.formats.shard_name import JournalName, ShardName
+from storage_nodes.node.disk import Disk
 from storage_nodes.node.drive import DriveLimits
 from tests.support.disks import DriveOnDisk, TestDisk
 from tests.support.nodes import files_below
@@ -63,21 +64,45 @@ def test_the_reserve_is_never_given_away(on_disk: DriveOnDisk, disk: TestDisk) -
     on_disk.drive.create(NAME, "shard", 4096, b"")
 
 
-def test_changes_are_journaled_into_half_of_the_reserve(tmp_path: Path, disk: TestDisk) -> None:
+@pytest.mark.parametrize(
+    ("kind", "purpose", "size"),
+    [("jrn", "shard", 1500), ("snap", "moved", 1500), ("snap", "shard", 500)],
+)
+def test_the_journal_uses_the_reserve(tmp_path, disk, kind, purpose, size):
     limits = DriveLimits(reserve_fraction=0, reserve_bytes=2000, trash_s=1e9, trash_fraction=1)
     on_disk = DriveOnDisk(tmp_path, limits=limits, disk=disk)
     disk.told_room = (1 << 40, 1500)
-    changes, snapshot = JournalName(1, 7, "jrn"), JournalName(2, 7, "snap")
 
-    file = on_disk.drive.create(changes, "shard", 500, b"")
+    file = on_disk.drive.create(JournalName(1, 7, kind), purpose, size, b"")
     on_disk.drive.write(file, 0, [b"bytes"], sync=True)
-    for name, size in ((changes, 501), (snapshot, 1), (NAME, 1)):
+    for refused in ((file.name, purpose, size + 1), (NAME, "shard", 1)):
         with pytest.raises(DriveFull):
-            on_disk.drive.create(name, "shard", size, b"")
+            on_disk.drive.create(*refused, b"")
     on_disk.close()
 
 
-@pytest.mark.parametrize(("reserve", "kept"), [(2048 << 20, 1536 << 20), (128 << 20, 72 << 20)])
+def test_unfinished_files_count_where_fallocate_reserves_nothing(on_disk, disk, monkeypatch):
+    monkeypatch.setattr(disk, "allocate", lambda *_, **__: None)
+    disk.told_room = (1 << 40, 3 << 20)
+    first = on_disk.drive.create(NAME, "shard", 2 << 20, b"")
+
+    with pytest.raises(DriveFull):
+        on_disk.drive.create(NAME, "shard", 2 << 20, b"")
+    on_disk.drive.discard(first)
+    on_disk.drive.create(NAME, "shard", 2 << 20, b"")
+
+
+@pytest.mark.parametrize(
+    ("inodes", "left", "is_full"), [(9000, 200, True), (9000, 300, False), (0, 0, False)]
+)
+def test_a_file_system_without_inodes_has_no_room(monkeypatch, inodes, left, is_full):
+    found = os.statvfs_result((4096, 4096, 1 << 19, 1 << 18, 1 << 18, inodes, left, left, 0, 255))
+    monkeypatch.setattr(os, "fstatvfs", lambda _: found)
+
+    assert (Disk().room(0)[1] < 128 << 20) == is_full
+
+
+@pytest.mark.parametrize(("reserve", "kept"), [(2048 << 20, 1536 << 20), (128 << 20, 32 << 20)])
 def test_what_frees_room_elsewhere_takes_part_of_the_reserve(
     tmp_path: Path, disk: TestDisk, reserve: int, kept: int
 ) -> None:

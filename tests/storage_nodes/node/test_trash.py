@@ -122,7 +122,7 @@ def test_drives_of_one_file_system_share_the_room_for_trash(
     on_disk: DriveOnDisk, disk: TestDisk, time: FakeClock
 ) -> None:
     fill(on_disk, time)
-    # A quarter of what is free is trash's at most: four entries, two for each of two drives.
+    # A fifth of the room is the trash's: five entries, so two for each of two drives.
     disk.told_room = (1 << 40, 4 * 4 * len(BLOCK))
     on_disk.drive.tend_trash(sharers=2)
 
@@ -274,3 +274,19 @@ def test_a_wrong_clock_neither_empties_the_trash_nor_keeps_it(on_disk, time, day
     time.advance(DAY_S)
     on_disk.drive.tend_trash(sharers=1)
     assert left(on_disk) == []
+
+
+def test_deleted_data_stays_while_there_is_room_and_outlasts_replaced_files(on_disk, disk, time):
+    for name in NAMES:
+        on_disk.publish(name, BLOCK)
+        on_disk.drive.trash(name, is_replaced=name in NAMES[3:])
+        time.advance(60)
+
+    def left_with(free_blocks):
+        disk.told_room = (20 * len(BLOCK), free_blocks * len(BLOCK))
+        on_disk.drive.tend_trash(sharers=1)
+        return left(on_disk), trash.purged_until(on_disk.path) is not None
+
+    assert left_with(10) == ([*NAMES[:3], NAMES[4]], False)
+    assert left_with(1) == (NAMES[:3], False)
+    assert left_with(1) == (NAMES[1:3], True)

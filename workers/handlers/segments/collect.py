@@ -129,17 +129,18 @@ def trash_due(here: Storage, context: Context) -> Iterator[str | None]:
                 retired.put_off(row, AGAIN_AFTER_S)
             else:
                 context.check()
-                _clear(row, here)
+                is_live = now is not None and now.id == row.segment and now.state != "dead"
+                _clear(row, here, is_replaced=is_live)
             yield None
 
 
-def _clear(row: RetiredRow, here: Storage) -> None:
+def _clear(row: RetiredRow, here: Storage, *, is_replaced: bool = False) -> None:
     if not (claimed := retired.claim(row)):
         retired.put_off(row, AGAIN_AFTER_S)
         return
     drives = [0 if here.is_removed(drive) else drive for drive in claimed]
     CLAIMED.hit()
-    if run(garbage.trash(row, drives, here.stores)):
+    if run(garbage.trash(row, drives, here.stores, is_replaced=is_replaced)):
         retired.trashed(row)
     else:
         away = here.away()

@@ -18,10 +18,12 @@ from objstore_core.base import clock
 from objstore_core.base.config import config
 from objstore_core.base.errors import LeaseLost, NotEnoughShards, ShardCorrupt, StoreError
 from objstore_core.base.names import new_id
+from objstore_core.django_helpers import statements
 from objstore_core.jobs import control
 from objstore_core.jobs.catalogue import COMPACT, REPAIR
 from objstore_core.jobs.enqueue import enqueue
 from objstore_core.jobs.step import Step
+from storage_nodes import space_policy
 from storage_nodes.cluster.placement import pack_size
 from storage_nodes.erasure.coded_layout import CodedLayout
 from storage_nodes.maintenance import coded_space, copies, layouts
@@ -46,6 +48,10 @@ ROUND_S = 0.3
 BUSY_S = 30.0
 # One segment alone is not written anew for less room than this.
 WORTH_BYTES = 1 << 20
+_ROOM = """
+SELECT sum(size_bytes), sum(free_bytes + trash_bytes) FROM drive
+ WHERE state NOT IN ('gone', 'removed') GROUP BY group_name
+"""
 
 
 @handles(COMPACT)
@@ -57,11 +63,9 @@ def compact(subject: str, cursor: Any, context: Context) -> Iterator[Step]:
     after = UUID(cursor or (not is_full and control.last_cursor(COMPACT)) or str(UUID(int=0)))
     began = clock.monotonic()
     done = 0
-    jobs = config().jobs
+    jobs, share = config().jobs, _threshold()
     while True:
-        last, sparse = rewrite.sparse(
-            after, PAGE, share=jobs.compact_below, rested_s=jobs.compact_after_s
-        )
+        last, sparse = rewrite.sparse(after, PAGE, share=share, rested_s=jobs.compact_after_s)
         before = done
         for count in merge(sparse, here, context):
             done += count
@@ -73,10 +77,26 @@ def compact(subject: str, cursor: Any, context: Context) -> Iterator[Step]:
             return
 
 
-def merge(sparse: Sequence[Sparse], here: Storage, context: Context) -> Iterator[int]:
+def _threshold() -> float:
+    """That of the fullest group of drives. A single full drive is left to `rebalance`."""
+    setting = config().jobs.compact_below
+    return max(
+        (
+            space_policy.allowance(int(size), int(room), compact_below=setting).compact_below
+            for size, room in statements.rows(_ROOM)
+        ),
+        default=setting,
+    )
+
+
+def merge(
+    sparse: Sequence[Sparse], here: Storage, context: Context, worth_bytes: int | None = None
+) -> Iterator[int]:
     """Rewrite these segments; yields how many each new segment has replaced."""
     for group in _together(sparse, here):
-        yield _move(group, here, context)
+        garbage_bytes = sum(one.size - one.named for one in group)
+        is_worth_it = len(group) > 1 or garbage_bytes >= (worth_bytes or WORTH_BYTES)
+        yield _move(group, here, context) if is_worth_it else 0
 
 
 def rewrite_all(segments: Sequence[Sparse], here: Storage, context: Context) -> Iterator[int]:
@@ -127,8 +147,6 @@ def _move(
     group: Sequence[Sparse], here: Storage, context: Context, *, is_for_room: bool = True
 ) -> int:
     """Write what is left of these segments into one; how many are gone."""
-    if is_for_room and len(group) == 1 and group[0].size - group[0].named < WORTH_BYTES:
-        return 0
     wanted = policy(group[0].policy)
     gathering = Gathering(new_id())
     purpose: Purpose = "moved" if is_for_room else "shard"
@@ -140,6 +158,8 @@ def _move(
     taken = [row for one in group if (row := _take(one, gathering, here)) is not None]
     if not gathering.content:
         return 0  # all of it was deleted meanwhile: collect will bury them
+    if is_for_room and len(taken) == 1 and len(gathering.content) >= taken[0].size:
+        return 0  # the garbage is padding, which the new segment would have too
     if (
         is_for_room
         and gathering.bad_blocks

@@ -11,6 +11,7 @@ from collections.abc import Iterator
 from contextlib import suppress
 from dataclasses import dataclass
 from datetime import datetime
+from typing import NamedTuple
 from uuid import UUID
 
 from objects.maintenance import rewrite
@@ -25,6 +26,7 @@ from storage_nodes.cluster import database_disks
 from storage_nodes.cluster.shortage import SHORT_SEGMENTS
 from storage_nodes.maintenance import layouts
 from storage_nodes.models import Drive
+from storage_nodes.space_policy import SHORTAGE_PASSES
 from workers.handlers.segments import collect, compact, encode
 from workers.helpers.holding import wait_if_held
 from workers.helpers.storage import Storage, run, storage
@@ -34,7 +36,8 @@ from workers.runtime.context import Context
 READERS_S = 1.5
 REWRITE_S = 1.3
 JOURNAL_S = 5.0
-COMPACT_BELOW = 0.9
+COMPACT_BELOW = SHORTAGE_PASSES[-1]
+_WORTH_BYTES = 64 << 10
 # Uploads that share a segment have committed by then.
 RESTED_S = 1.0
 # A search for sparse segments that took several rounds stays valid this long, if no object changes.
@@ -79,14 +82,14 @@ SELECT true FROM retired_layout r JOIN segment s ON s.id = r.segment_id
 def relieve(cursor: str | None, context: Context) -> Iterator[Step]:
     """Run rounds until no drive is short of space, or nothing more can be freed.
 
-    The cursor has the position of the search for sparse segments, and the last change before it
-    began. Without a position, the search is complete.
+    The cursor has the position of the search for sparse segments, the last change before it began,
+    and its pass. Without a position, the search is complete.
     """
     wait_if_held()
-    position, _, change = (cursor or str(_START)).partition("/")
+    position, change, number, *_ = f"{cursor or _START}//".split("/")
     if not position:
         return
-    after, done = UUID(position), 0
+    search, done = _Search(int(number or 0), UUID(position)), 0
     began = statements.one("SELECT created FROM job WHERE id = %s", context.job_id)
     while not _is_paused(COLLECT):
         here = storage()
@@ -95,20 +98,27 @@ def relieve(cursor: str | None, context: Context) -> Iterator[Step]:
         work = _Round(here, short, context, began)
         work.bury()
         work.encode()
-        if not (is_continued := after != _START):
+        if not (is_continued := search != _Search()):
             change = str(statements.one(_LAST_CHANGE))
         if is_continued or not statements.one(_WAS_SEARCHED, f"/{change}", SEARCH_VALID_S):
-            after = work.compact(after)
+            search = work.compact(search)
         is_encoding = statements.one(_IS_ENCODING)
         work.free()
-        if not work.has_progressed and after == _START:
+        if not work.has_progressed and search == _Search():
             if not is_encoding:
                 if is_continued:
                     yield Step(done=done + 1, cursor=f"/{change}")
                 return
             time.sleep(REWRITE_S)
         done += 1
-        yield Step(done=done, cursor=f"{after}/{change}")
+        yield Step(done=done, cursor=f"{search.after}/{change}/{search.number}")
+
+
+class _Search(NamedTuple):
+    """A position in one of the passes."""
+
+    number: int = 0
+    after: UUID = _START
 
 
 @dataclass
@@ -138,24 +148,30 @@ class _Round:
             if clock.monotonic() > until:
                 break
 
-    def compact(self, after: UUID) -> UUID:
+    def compact(self, search: _Search) -> _Search:
         """Returns where the next round continues."""
         until = clock.monotonic() + REWRITE_S
-        while not _is_paused(COMPACT):
+        while search.number < len(SHORTAGE_PASSES) and not _is_paused(COMPACT):
             last, sparse = rewrite.sparse(
-                after, compact.PAGE, share=COMPACT_BELOW, rested_s=RESTED_S
+                search.after, compact.PAGE, share=SHORTAGE_PASSES[search.number], rested_s=RESTED_S
             )
             if last is None:
-                break
+                search = _Search(search.number + 1)
+                continue
             sparse.sort(key=lambda one: one.named / one.size)
-            for count in compact.merge(sparse, self.here, self.context):
-                self.has_progressed |= bool(count)
+            has_moved = False
+            for count in compact.merge(sparse, self.here, self.context, _WORTH_BYTES):
+                has_moved |= bool(count)
+                self.has_progressed |= has_moved
+                # After a failure, the others may need the room of the sources.
+                if has_moved and (not count or clock.monotonic() > until):
+                    return search
                 if clock.monotonic() > until:
-                    return after if self.has_progressed else last
-            after = last
+                    break
+            search = search._replace(after=last)
             if clock.monotonic() > until:
-                return after
-        return _START
+                return search
+        return _Search()
 
     def free(self) -> None:
         """Delete replaced and dead files."""

@@ -168,7 +168,7 @@ class Interrupted(MemoryShardStore):
         self._change()
         return await super().restore(name)
 
-    async def trash(self, name):
+    async def trash(self, name, **_):
         self._change()
         return await super().trash(name)
 

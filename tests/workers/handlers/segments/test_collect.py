@@ -6,6 +6,7 @@ from datetime import timedelta
 
 import pytest
 
+from objects.maintenance import rewrite
 from objstore_core.base import clock, failpoints
 from objstore_core.base import config as configuration
 from objstore_core.base.errors import FailpointRaised
@@ -311,3 +312,15 @@ def test_a_stopped_collection_is_taken_up_again(drives, point):
     rounds_of(collect.collect, 3)
 
     assert not drives.files()
+
+
+def test_a_deleted_segment_stays_while_a_download_has_leased_it(drives):
+    pack = big(drives)
+    for version in pack.payloads:
+        forget(version)
+    rewrite.bury(pack.id, 0)
+
+    for seconds in (600, -1):
+        ask("UPDATE segment SET lease_until = now() + %s * interval '1 s' RETURNING id", seconds)
+        rounds_of(collect.collect, 2)
+        assert bool(drives.files()) == (seconds > 0)
