@@ -113,6 +113,7 @@ class Drive(models.Model):
     size_bytes = models.BigIntegerField(db_default=0)
     free_bytes = models.BigIntegerField(db_default=0)
     trash_bytes = models.BigIntegerField(db_default=0)
+    purged_until = models.DateTimeField(null=True, editable=False)
     device = models.BigIntegerField(
         null=True, help_text="st_dev; drives with the same value share a file system"
     )

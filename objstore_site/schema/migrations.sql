@@ -1007,7 +1007,7 @@ BEGIN
     UPDATE drive d SET
         node_id = the_node, path = s.path, reason = s.reason, last_seen = now(), gone_since = NULL,
         size_bytes = s.size, free_bytes = s.free, trash_bytes = coalesce(s.trash, 0), device = s.device,
-        disks = s.disks,
+        disks = s.disks, purged_until = coalesce(to_timestamp(s.purged_until), d.purged_until),
         state = CASE
             WHEN s.state = 'fenced' THEN 'fenced'
             WHEN d.draining THEN 'draining'
@@ -1015,7 +1015,7 @@ BEGIN
         END
       FROM jsonb_to_recordset(seen) AS s (
           uuid uuid, path text, state text, reason text, size bigint, free bigint, trash bigint,
-          device bigint, disks text[])
+          device bigint, disks text[], purged_until float8)
      WHERE d.uuid = s.uuid AND s.state IN ('serving', 'fenced') AND d.state <> 'removed';
 END
 $$;
@@ -1726,7 +1726,7 @@ BEGIN
     UPDATE drive d SET
         node_id = the_node, path = s.path, reason = s.reason, last_seen = now(), gone_since = NULL,
         size_bytes = s.size, free_bytes = s.free, trash_bytes = coalesce(s.trash, 0), device = s.device,
-        disks = s.disks,
+        disks = s.disks, purged_until = coalesce(to_timestamp(s.purged_until), d.purged_until),
         state = CASE
             WHEN s.state = 'fenced' THEN 'fenced'
             WHEN d.draining THEN 'draining'
@@ -1734,7 +1734,7 @@ BEGIN
         END
       FROM jsonb_to_recordset(seen) AS s (
           uuid uuid, path text, state text, reason text, size bigint, free bigint, trash bigint,
-          device bigint, disks text[])
+          device bigint, disks text[], purged_until float8)
      WHERE d.uuid = s.uuid AND s.state IN ('serving', 'fenced') AND d.state <> 'removed';
 END
 $$;
@@ -5362,8 +5362,9 @@ CREATE TABLE row_slot (
     table_name text, slot tid NOT NULL, key text, PRIMARY KEY (key, table_name)
 );
 
--- migration storage_nodes.0024_node_journal_version
+-- migration storage_nodes.0024_journal_version_and_purge_time
 ALTER TABLE "node" ADD COLUMN "journal_version" smallint DEFAULT 1 NOT NULL;
+ALTER TABLE "drive" ADD COLUMN "purged_until" timestamp with time zone NULL;
 
 -- migration tenants.0009_key_names
 ALTER TABLE "access_key" ADD COLUMN "name" text DEFAULT '' NOT NULL;

@@ -4,6 +4,7 @@ from __future__ import annotations
 
 import asyncio
 from collections.abc import Collection, Iterator
+from datetime import timedelta
 from typing import Any
 
 from django.db import DatabaseError, ProgrammingError, connection, transaction
@@ -15,6 +16,7 @@ from objstore_core.base.config import Config
 from objstore_core.base.errors import ConfigurationError, StoreError
 from objstore_core.base.readiness_codes import ReadinessCode
 from objstore_features.backup import status as backup_status
+from objstore_features.backup import window
 from objstore_site import locks
 from objstore_site.processes import listeners, readiness, safety
 from objstore_site.recovery import findings as backup_findings
@@ -23,6 +25,7 @@ from objstore_site.status.storage import add_storage
 from storage_nodes.cluster import database_disks
 from storage_nodes.cluster import status as cluster_status
 from storage_nodes.node import keyfile
+from storage_nodes.node.disk import NO_INODES
 from storage_nodes.stores.http import HttpNode
 
 _TIMEOUT_S = 8
@@ -115,6 +118,11 @@ def _add_cluster(report: Report, config: Config) -> Problem | None:
 def _add_service(report: Report, config: Config, cluster: dict[str, Any]) -> None:
     service = availability.current(cluster["stored"])
     report.service, report.backups = service.summary, backup_status.current().message
+    if earliest := window.earliest_whole_restore():
+        report.whole_restore_from = f"{earliest + timedelta(seconds=1):%Y-%m-%dT%H:%M:%SZ}"
+    for drive in (one for one in cluster["drives"] if one["reason"] == NO_INODES):
+        problem = f"Drive {drive['id']} at {drive['path']} is full. {NO_INODES}"
+        report.problems.append(Problem(State.WARNING, problem, "Delete files there; see `df -i`."))
     for one in (*service.members.problems(), *service.problems()):
         level = State.DEGRADED if one.is_critical else State.WARNING
         report.problems.append(Problem(level, one.text, one.fix))

@@ -58,6 +58,7 @@ class Report:
     database_standbys: int | None = None
     service: str | None = None
     backups: str | None = None
+    whole_restore_from: str | None = None
     problems: list[Problem] = field(default_factory=list)
 
     @property
@@ -111,4 +112,7 @@ class Report:
                 if self.database_standbys
                 else "It has no synchronous standby, so it depends on its own disk."
             )
-        return facts | {"Service": self.service, "Backups": self.backups}
+        restore = self.backups and "No tested backup can bring back an earlier state whole yet."
+        if self.whole_restore_from:
+            restore = f"A restore would be whole back to {self.whole_restore_from}."
+        return facts | {"Service": self.service, "Backups": self.backups, "Restore": restore}

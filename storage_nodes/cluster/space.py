@@ -47,11 +47,16 @@ def usage() -> dict[str, Any]:
     return {
         "live_bytes": live,
         "staged_bytes": staged,
-        "garbage_bytes": final - live + int(statements.one(_RETIRED) or 0),
+        "garbage_bytes": final - live + retired_bytes(),
         "trash_bytes": int(statements.one(_TRASH) or 0),
         "saved_bytes": saved,
         "estimated": count > SAMPLE,
     }
+
+
+def retired_bytes() -> int:
+    """Of the files that wait to be moved to the trash."""
+    return int(statements.one(_RETIRED) or 0)
 
 
 def saved_bytes(policies: Collection[str]) -> int:

@@ -85,6 +85,7 @@ TABLES = (
             "size_bytes",
             "free_bytes",
             "trash_bytes",
+            "purged_until",
             "device",
             "disks",
             "gone_since",

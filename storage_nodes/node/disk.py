@@ -17,6 +17,7 @@ from objstore_core.base.io.files import NO_DIRECTORY_SYNC
 Buffers = Sequence[bytes | bytearray | memoryview]
 
 _libc = ctypes.CDLL(None, use_errno=True)
+NO_INODES = "Its file system has run out of inodes."
 _RESERVED_INODES, _BYTES_PER_LAST_INODE = 256, 512 << 10
 _KEEP_SIZE = 1
 _SYNC_FILE_RANGE_WRITE = 2

@@ -22,6 +22,7 @@ import orjson
 from aiohttp import web
 
 from objstore_core.base import clock
+from objstore_core.base.config import config
 from objstore_core.base.errors import (
     CapabilityRefused,
     InvalidArgument,
@@ -32,7 +33,7 @@ from objstore_core.base.version import FEATURES, VERSION
 from storage_nodes.formats.channel import FILES_PROTOCOL, IDLE_S, KEPT_OPEN_S, PROTOCOL
 from storage_nodes.formats.shard_name import FileName, ShardName, parse_name
 from storage_nodes.maintenance.verify.shard import Expected
-from storage_nodes.node import capability, scrub
+from storage_nodes.node import capability, disk_use, scrub
 from storage_nodes.node.buffers import PIECE_BYTES
 from storage_nodes.node.channel import ChannelServer, FileChannelServer, take_over
 from storage_nodes.node.drafts import OpenFile
@@ -75,6 +76,7 @@ class HttpDoor:
             [
                 web.get("/health", self._health),
                 web.get("/drives", self._drives),
+                web.get("/disk_use", self._disk_use),
                 web.post("/drives", self._attach),
                 web.get(f"{drive}/channel", self._channel),
                 web.get(f"{drive}/space", self._space),
@@ -164,6 +166,19 @@ class HttpDoor:
         for running in self._channels.values():
             for server in running:
                 server.stop()
+
+    async def _disk_use(self, request: web.Request) -> web.Response:
+        self._check(request, "drives", self._node, None)
+        loop, slots = asyncio.get_running_loop(), self._slots.slots
+        present = [one for one in slots if one.describe()["state"] != "gone"]
+        found = await asyncio.gather(
+            asyncio.to_thread(disk_use.measure, config().home),
+            *(loop.run_in_executor(one.pool, disk_use.measure, one.path) for one in present),
+        )
+        entries = [entry for some in found for entry in some]
+        return _json(
+            {"host": this_host(), "entries": entries, "complete": len(present) == len(slots)}
+        )
 
     async def _space(self, request: web.Request) -> web.Response:
         slot = self._allowed(request, "space", None)

@@ -21,7 +21,7 @@ from objstore_core.base.errors import DriveGone, InvalidArgument, StoreError
 from objstore_core.base.memory_plan import transfer_bytes
 from storage_nodes.node import added_drives, spare_identity
 from storage_nodes.node.buffers import BodyBuffers
-from storage_nodes.node.disk import CWD, Disk, OwnedFd
+from storage_nodes.node.disk import CWD, NO_INODES, Disk, OwnedFd, lacks_inodes
 from storage_nodes.node.drive import Drive, DriveLimits
 from storage_nodes.node.fence import Fence
 from storage_nodes.node.identity import (
@@ -137,6 +137,7 @@ class Slot:
         self._space = _NOTHING
         self._looked_at = monotonic()
         self.watcher = threading.Thread(target=self._watch, name=f"watch {path}", daemon=True)
+        self._lacks_inodes = False
         # Apart from the look: very much trash takes long, and is no sign that the disk hangs.
         self.tender = threading.Thread(target=self._tend, name=f"tend {path}", daemon=True)
 
@@ -174,7 +175,7 @@ class Slot:
         state, reason = "gone", self.reason
         if drive is not None:
             state = "fenced" if self.page.state == FENCED else "serving"
-            reason = drive.fence.reason
+            reason = drive.fence.reason or (NO_INODES if self._lacks_inodes else "")
         if monotonic() - self._looked_at > _HUNG_S:
             state, reason = "gone", "The drive is not responding."
         return {
@@ -185,6 +186,7 @@ class Slot:
             "size": space.size_bytes,
             "free": space.free_bytes,
             "trash": space.trash_bytes,
+            "purged_until": drive.trash_bin.purged_until if drive else None,
             "device": space.device,
             "disks": list(drive.disks) if drive else [],
             "mark": msgspec.to_builtins(drive.history.mark) if drive else None,
@@ -237,6 +239,8 @@ class Slot:
         if self.drive is not None:
             try:
                 self._space = self.drive.space()
+                is_short = self._space.free_bytes < 128 << 20
+                self._lacks_inodes = is_short and lacks_inodes(os.statvfs(self.path))
             except OSError as error:
                 self._leave(f"The file system is unavailable: {error.strerror}.")
         self._looked_at = monotonic()

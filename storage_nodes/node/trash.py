@@ -81,10 +81,17 @@ class Trash:
         # Of those that were looked at. Read without the lock, which an unlink may hold for long.
         self.size_bytes = 0
         self._purged_ms = 0
+        with suppress(OSError):
+            self._purged_ms = os.stat(PURGED, dir_fd=root.fd).st_mtime_ns // 1_000_000
         # Nothing is made here: a fenced drive must be served for reading as it is. Nor are files
         # looked at: there may be very many, and nobody can read the drive until this is done.
         for text in sorted(_names(root.fd)):
             self._adopt(text)
+
+    @property
+    def purged_until(self) -> float | None:
+        """As the function of this name, without touching the disk."""
+        return self._purged_ms / 1000 or None
 
     def measure(self) -> None:
         """Look at what was found at start."""

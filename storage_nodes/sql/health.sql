@@ -11,7 +11,7 @@ BEGIN
     UPDATE drive d SET
         node_id = the_node, path = s.path, reason = s.reason, last_seen = now(), gone_since = NULL,
         size_bytes = s.size, free_bytes = s.free, trash_bytes = coalesce(s.trash, 0), device = s.device,
-        disks = s.disks,
+        disks = s.disks, purged_until = coalesce(to_timestamp(s.purged_until), d.purged_until),
         state = CASE
             WHEN s.state = 'fenced' THEN 'fenced'
             WHEN d.draining THEN 'draining'
@@ -19,7 +19,7 @@ BEGIN
         END
       FROM jsonb_to_recordset(seen) AS s (
           uuid uuid, path text, state text, reason text, size bigint, free bigint, trash bigint,
-          device bigint, disks text[])
+          device bigint, disks text[], purged_until float8)
      WHERE d.uuid = s.uuid AND s.state IN ('serving', 'fenced') AND d.state <> 'removed';
 END
 $$;

@@ -140,6 +140,10 @@ class HttpNode:
         """What the node says of itself and its drives."""
         return orjson.loads(await self.ask("GET", "/drives", operation="drives", subject=node))
 
+    async def disk_use(self, node: str) -> Any:
+        """The sizes of the files in its drives and its home directory, by kind."""
+        return orjson.loads(await self.ask("GET", "/disk_use", operation="drives", subject=node))
+
     async def attach(self, node: str, path: str) -> Any:
         """Have the node serve a formatted drive; its line as in `drives`."""
         answer = await self.ask(

@@ -37,3 +37,9 @@ def test_an_added_drive_is_waited_for_taken_back_and_outlives_the_home():
 )
 def test_the_start_command_is_enough(arguments):
     assert "disks:" in in_mount_namespace("tests.support.accident_campaign", *arguments.split())
+
+
+@pytest.mark.extended
+@pytest.mark.parametrize("arguments", ["1 1 off", "2 1 on", "3 4 off", "4 4 on"])
+def test_a_small_volume_always_gives_its_space_back(arguments):
+    assert in_mount_namespace("tests.support.space_campaign", *arguments.split()) == "passed"

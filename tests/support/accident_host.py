@@ -22,9 +22,9 @@ def shell(*words):
 class Server(LocalStore):
     """Only ever started with the same command line, apart from the paths of moved disks."""
 
-    def __init__(self, disks, log):
+    def __init__(self, disks, log, settings=SMALL):
         root = {"MINIO_ROOT_USER": USER, "MINIO_ROOT_PASSWORD": PASSWORD}
-        super().__init__(disks[0], SMALL | root)
+        super().__init__(disks[0], settings | root)
         self.disks, self.log, self.output = disks, log, ""
         self.s3 = self.client(USER, PASSWORD)
 

@@ -7,7 +7,7 @@ from typing import Any
 from django.http import HttpRequest, HttpResponse
 
 from buckets import directory
-from objects.services.reports import usage
+from objects.services.reports import space_use, usage
 from objstore_api.dashboard import attention
 from objstore_api.dashboard.charts import chart_context
 from objstore_api.dashboard.router import page
@@ -54,6 +54,20 @@ class OverviewView(PageView):
         return self.render(
             "dashboard/overview/overview.html",
             context | (_cluster() if self.identity.is_operator else {}),
+        )
+
+
+@page("cluster/space/", "space")
+class SpaceView(PageView):
+    """The table in the capacity card. It loads apart, because the nodes measure their disks."""
+
+    section = "overview"
+
+    def get(self, request: HttpRequest) -> HttpResponse:
+        found = space_use.measure()
+        lines = [(one, one.freed.split("`")) for one in found.lines]
+        return self.render(
+            "dashboard/overview/space.html", {"lines": lines, "summary": found.summary}
         )
 
 

@@ -119,6 +119,9 @@ class Command(NounCommand):
         remote = verify.add_mutually_exclusive_group()
         remote.add_argument("--tier", metavar="CLASS", help="verify only this remote tier")
         remote.add_argument("--no-remote", action="store_true", help="do not read remote tiers")
+        self.verb(
+            "space", self.space, "Show what takes the space on the disks, and how to free it."
+        )
         reclaim = self.verb(
             "reclaim", self.reclaim, "Free all reclaimable space and empty the trash."
         )
@@ -236,6 +239,12 @@ class Command(NounCommand):
             "path": drive.path,
             "policy": default_policy.describe()["policy"],
         }
+
+    def space(self, options: Options) -> Answer:
+        from objects.services.reports import space_use  # noqa: PLC0415
+
+        found = space_use.measure()
+        return asdict(found) if options["json"] else found.to_text()
 
     def reclaim(self, options: Options) -> Answer:
         job = space.reclaim(actor=ACTOR)

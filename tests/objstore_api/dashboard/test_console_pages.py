@@ -298,3 +298,8 @@ def test_lost_objects_are_named_to_operators_only(api, s3, root, bucket):
             assert session(api.user).get(path).status_code == 403
     finally:
         segment.update(lost_ranges=None)
+
+
+def test_only_operators_see_where_the_bytes_are(api, root):
+    assert "<code>objstore cluster reclaim</code>" in root.get("/ui/cluster/space/").text
+    assert session(api.user).get("/ui/cluster/space/").status_code == 403

@@ -28,3 +28,20 @@ def test_ready_speaks_for_the_configured_roles(store, tmp_path):
     (tmp_path / "run" / "roles").mkdir(parents=True)
     (tmp_path / "run" / "roles" / "node").touch()
     assert probe(tmp_path) == (503, "Not running: node, worker\n")
+
+
+def test_the_space_report_tells_old_versions_and_uploads_from_live_data(store, s3, bucket):
+    s3.put_bucket_versioning(Bucket=bucket, VersioningConfiguration={"Status": "Enabled"})
+    key = {"Bucket": bucket, "Key": "key"}
+    for _ in range(2):
+        s3.put_object(**key, Body=bytes(1 << 20))
+    upload = s3.create_multipart_upload(**key)["UploadId"]
+    s3.upload_part(**key, UploadId=upload, PartNumber=1, Body=bytes(1 << 20))
+
+    found = store.manage_json("cluster", "space")
+
+    sizes = {one["use"]: one["bytes"] for one in found["lines"]}
+    assert found["unmeasured_nodes"] == []
+    assert sum(sizes.values()) - sizes["other_programs"] == found["store_bytes"]
+    assert sizes["journal"] > 0
+    assert found["estimated"] or min(sizes["live"], sizes["old_versions"], sizes["uploads"]) > 0

@@ -1,4 +1,4 @@
-"""The newest format of the journal that each node's host can read."""
+"""The newest format of the journal that each host reads, and how far back each trash reaches."""
 
 from django.db import migrations, models
 
@@ -11,5 +11,10 @@ class Migration(migrations.Migration):
             model_name="node",
             name="journal_version",
             field=models.SmallIntegerField(db_default=1, editable=False),
+        ),
+        migrations.AddField(
+            model_name="drive",
+            name="purged_until",
+            field=models.DateTimeField(null=True, editable=False),
         ),
     ]
