@@ -35,9 +35,12 @@ def status(*, scan: bool = False) -> dict[str, Any]:
     """Everything about the cluster; its keys are an interface. `scan`: see `survey.current`."""
     views = _views()
     segment_size = config().coding.segment_size
-    usable = [view for view in views if view.can_take(segment_size)]
-    judged = [tolerance(usable, policy(name)) for name in _policies(views)]
-    default = policy(judged[0].policy)
+    policies = list(map(policy, _policies(views)))
+    default = policies[0]
+    full = is_full(in_group(views, default), default.copies_fast, segment_size)
+    # A full store takes no new data, which says nothing about the redundancy of what it has.
+    usable = [view for view in views if view.can_take(0 if full else segment_size)]
+    judged = [tolerance(usable, one) for one in policies]
     standbys = Standbys(*statements.rows(STANDBYS)[0])
     nodes = list(current_nodes().select_related("zone").order_by("name"))
     listed = Drive.objects.filter(node__in=nodes).select_related("node__zone")
@@ -61,7 +64,7 @@ def status(*, scan: bool = False) -> dict[str, Any]:
         "clock": asdict(trusted_clock.hold()),
         "ownership": asdict(instance.hold()),
         "feed": _feed(),
-        "full": is_full(in_group(views, default), default.copies_fast, segment_size),
+        "full": full,
         "capacity": _capacity(views),
         "unknown_disks": _unknown_disks(views),
         **measured,
