@@ -29,16 +29,15 @@ def allowance(
     """`room_bytes` would be free above the reserve without any trash.
 
     1. Replaced files, which no restore needs, go first, and never take much.
-    2. Deleted data stays while a tenth of the disk is free, and then goes oldest first.
-    3. If a tenth cannot be freed that way, compaction takes fuller segments. The trash keeps a
-       fifth of the room, for the latest deletes.
+    2. Deleted data stays while a quarter of the disk is free, and then goes oldest first. That
+       is before any warning about space. It keeps a fifth of the room, for the latest deletes.
+    3. If not even a tenth can be freed that way, compaction takes fuller segments.
     4. A write without room takes the rest of the trash, and starts `SHORTAGE_PASSES`.
     """
-    headroom_bytes = size_bytes // 10
-    spare_bytes = max(room_bytes - headroom_bytes, room_bytes // 5)
+    spare_bytes = max(room_bytes - size_bytes // 4, room_bytes // 5)
     trash_bytes = min(spare_bytes, int(trash_fraction * size_bytes))
     replaced_fraction = trash_fraction if trash_fraction < 1 else _REPLACED_FRACTION
-    if room_bytes < headroom_bytes and compact_below == DEFAULT_COMPACT_BELOW:
+    if room_bytes < size_bytes // 10 and compact_below == DEFAULT_COMPACT_BELOW:
         compact_below = _LOW_COMPACT_BELOW
     replaced_bytes = min(int(replaced_fraction * size_bytes), room_bytes // 5, trash_bytes)
     return Allowance(replaced_bytes, trash_bytes, compact_below)

@@ -34,10 +34,11 @@ def drive_views() -> list[DriveView]:
 
 
 def current() -> CapacitySample:
-    """An unsaved sample. Drives that share a file system count once."""
-    disks = {view.file_system: view for view in drive_views() if view.state not in LOST}.values()
+    """An unsaved sample. Drives that share a file system count once, and trash counts as free."""
+    views = [view for view in drive_views() if view.state not in LOST]
+    disks = {view.file_system: view for view in views}.values()
     size = sum(disk.size_bytes for disk in disks)
-    free = sum(disk.free_bytes for disk in disks)
+    free = sum(disk.free_bytes for disk in disks) + sum(view.trash_bytes for view in views)
     return CapacitySample(at=clock.now(), size_bytes=size, used_bytes=size - free)
 
 

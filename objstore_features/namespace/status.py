@@ -38,7 +38,8 @@ MAX_VERSIONS = 2_000_000_000
 _MAX_LISTED = 20
 _OWN = """
 SELECT (SELECT coalesce(sum(size_bytes), 0)::float8 FROM drive WHERE state = 'active'),
-       (SELECT coalesce(sum(free_bytes), 0)::float8 FROM drive WHERE state = 'active'),
+       (SELECT coalesce(sum(free_bytes + trash_bytes), 0)::float8 FROM drive
+         WHERE state = 'active'),
        (SELECT coalesce(sum(versions), 0)::bigint FROM usage),
        (SELECT coalesce(sum(bytes), 0)::bigint FROM usage), namespace_incarnation()
 """

@@ -5350,7 +5350,7 @@ CREATE INDEX "segment_lost" ON "segment" ("id") WHERE "lost_ranges" IS NOT NULL;
 -- migration storage_nodes.0023_segment_filled_at
 ALTER TABLE "segment" ADD COLUMN "filled_at" timestamp with time zone NULL;
 
--- migration storage_nodes.0023_row_digest
+-- migration storage_nodes.0024_row_digest
 CREATE TABLE row_digest (
     kind text COLLATE "C",
     key text COLLATE "C",
@@ -5361,8 +5361,9 @@ CREATE TABLE row_digest (
 CREATE TABLE row_slot (
     table_name text, slot tid NOT NULL, key text, PRIMARY KEY (key, table_name)
 );
+CREATE INDEX row_slot_place ON row_slot (table_name, slot);
 
--- migration storage_nodes.0024_journal_version_and_purge_time
+-- migration storage_nodes.0025_journal_version_and_purge_time
 ALTER TABLE "node" ADD COLUMN "journal_version" smallint DEFAULT 1 NOT NULL;
 ALTER TABLE "drive" ADD COLUMN "purged_until" timestamp with time zone NULL;
 

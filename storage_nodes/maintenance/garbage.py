@@ -12,6 +12,7 @@ from collections.abc import Mapping, Sequence
 
 from objstore_core.base.errors import StoreError
 from objstore_core.base.failpoints import declare
+from storage_nodes.formats.shard_file import HEADER_SIZE
 from storage_nodes.formats.shard_name import ShardName
 from storage_nodes.maintenance.layouts import SegmentRow
 from storage_nodes.maintenance.orphans import File
@@ -25,6 +26,7 @@ UNLINKING = declare("collect.unlinking", point="C13", doc="before trash is unlin
 
 # A drive lists this many files between two questions to the database.
 PAGE = 500
+_MOST_PADDING = 4096
 
 
 async def trash(
@@ -48,6 +50,29 @@ async def trash(
     done = await asyncio.gather(*(one(i, drive) for i, drive in enumerate(drives) if drive))
     await TRASHED.reach()
     return all(done)
+
+
+async def is_replaced(
+    row: RetiredRow, now: SegmentRow | None, stores: Mapping[int, ShardStore]
+) -> bool:
+    """Whether no restore needs the files. Encoding cuts off the deleted records at a pack's end."""
+    if now is None or now.id != row.segment or now.state == "dead":
+        return False
+    if now.epoch == row.epoch:
+        return True
+
+    async def has_more(index: int, drive: int) -> bool:
+        reader = await stores[drive].open(ShardName(row.segment, row.epoch, index))
+        try:
+            rest = reader.size - (end := HEADER_SIZE + now.size)
+            return rest > _MOST_PADDING or (rest > 0 and any(await reader.read(end, rest)))
+        finally:
+            await reader.close()
+
+    try:
+        return not any([await has_more(*one) for one in enumerate(row.drives) if one[1]])
+    except (StoreError, OSError, KeyError):
+        return False
 
 
 async def present(row: SegmentRow, stores: Mapping[int, ShardStore]) -> set[int]:

@@ -23,6 +23,7 @@ REFERENCE = {
     "python-api.md",
     "release-check.md",
     "s3-compatibility.md",
+    "space.md",
     "security.md",
     "server-upgrades.md",
     "sizing.md",

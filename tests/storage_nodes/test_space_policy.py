@@ -7,7 +7,7 @@ from storage_nodes.space_policy import allowance
 
 @pytest.mark.parametrize(
     ("room", "expected"),
-    [(900, (50, 800, 0.6)), (200, (40, 100, 0.6)), (90, (18, 18, 0.8)), (0, (0, 0, 0.8))],
+    [(900, (50, 650, 0.6)), (200, (40, 40, 0.6)), (90, (18, 18, 0.8)), (0, (0, 0, 0.8))],
 )
 def test_less_room_allows_less(room, expected):
     assert allowance(1000, room) == expected

@@ -288,5 +288,5 @@ def test_deleted_data_stays_while_there_is_room_and_outlasts_replaced_files(on_d
         return left(on_disk), trash.purged_until(on_disk.path) is not None
 
     assert left_with(10) == ([*NAMES[:3], NAMES[4]], False)
-    assert left_with(1) == (NAMES[:3], False)
-    assert left_with(1) == (NAMES[1:3], True)
+    assert left_with(4) == (NAMES[:3], False)
+    assert left_with(4) == (NAMES[1:3], True)

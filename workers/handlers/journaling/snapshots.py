@@ -93,8 +93,8 @@ def _write_rows(
 ) -> Written:
     name, encoder = JournalName(header.number, new_attempt(), "snap"), Encoder(header)
     was_comparable = snapshot.journal_problem is None
-    # Without a usable journal, nothing can be freed before this snapshot is complete.
-    purpose: Purpose = "shard" if was_comparable and not is_first else "moved"
+    # Nothing can be freed before the first snapshot, so that one may use the whole reserve.
+    purpose: Purpose = "moved" if is_first else "shard"
     writing = run(Writing.begin(here.stores, drives, name, here.avoided, purpose=purpose))
     try:
         first = f'{{"kind":"snapshot","body":{snapshot.about}}}'.encode()

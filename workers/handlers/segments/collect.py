@@ -129,8 +129,8 @@ def trash_due(here: Storage, context: Context) -> Iterator[str | None]:
                 retired.put_off(row, AGAIN_AFTER_S)
             else:
                 context.check()
-                is_live = now is not None and now.id == row.segment and now.state != "dead"
-                _clear(row, here, is_replaced=is_live)
+                is_replaced = run(garbage.is_replaced(row, now, here.stores))
+                _clear(row, here, is_replaced=is_replaced)
             yield None
 
 

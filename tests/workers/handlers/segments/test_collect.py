@@ -12,7 +12,7 @@ from objstore_core.base import config as configuration
 from objstore_core.base.errors import FailpointRaised
 from objstore_core.base.names import new_id
 from storage_nodes.formats.shard_name import ShardName
-from storage_nodes.maintenance import layouts, orphans, retired
+from storage_nodes.maintenance import garbage, layouts, orphans, retired
 from tests.support.clock import FakeClock
 from tests.support.drives import ask, big, forget
 from tests.support.nodes import running_node
@@ -324,3 +324,15 @@ def test_a_deleted_segment_stays_while_a_download_has_leased_it(drives):
         ask("UPDATE segment SET lease_until = now() + %s * interval '1 s' RETURNING id", seconds)
         rounds_of(collect.collect, 2)
         assert bool(drives.files()) == (seconds > 0)
+
+
+@pytest.mark.parametrize("is_last_deleted", [False, True])
+def test_staged_copies_count_as_replaced_unless_encoding_cut_a_record_off(drives, is_last_deleted):
+    pack = big(drives)
+    forget(list(pack.payloads)[-1 if is_last_deleted else 0])
+    perform(encode.encode, pack.id)
+    [row] = retired.due(10)
+
+    is_replaced = run(garbage.is_replaced(row, layouts.segment(pack.id), drives.stores))
+
+    assert is_replaced != is_last_deleted

@@ -4,7 +4,7 @@ from django.db import migrations, models
 
 
 class Migration(migrations.Migration):
-    dependencies = [("storage_nodes", "0023_row_digest")]
+    dependencies = [("storage_nodes", "0024_row_digest")]
 
     operations = [
         migrations.AddField(
