@@ -35,7 +35,8 @@ $$;
 CREATE OR REPLACE FUNCTION bucket_revisions(the_name text)
 RETURNS TABLE (id uuid, revision bigint, owner_revision bigint) LANGUAGE sql STABLE AS $$
     SELECT b.id, b.revision, (SELECT o.revision FROM tenant o WHERE o.id = b.tenant_id)
-    FROM bucket b WHERE b.name BETWEEN the_name AND the_name ORDER BY b.name LIMIT 1
+    FROM bucket b WHERE b.name BETWEEN the_name AND the_name AND coalesce(b.name = the_name, false)
+    ORDER BY b.name LIMIT 1
 $$;
 
 -- Who asks and of which bucket, by the revisions there are now: one row for each element.

@@ -62,7 +62,10 @@ def check_expiry(expires_at: datetime | None) -> None:
 
 def find(secret: str) -> ApiToken | None:
     """The token with this secret, even if it is revoked or expired."""
-    return ApiToken.objects.select_related("user__tenant").filter(digest=_digest(secret)).first()
+    digest = _digest(secret)
+    found = ApiToken.objects.select_related("user__tenant").filter(digest=digest).first()
+    # After a lost page, the index may lead to another row.
+    return found if found and found.digest == digest else None
 
 
 def is_valid(token: ApiToken) -> bool:

@@ -91,7 +91,7 @@ def find(login: str, key_fingerprint: str) -> SshKey | None:
     is_named = Q(user__name=user, user__tenant__name=tenant)
     is_named |= Q(user__name=login, user__tenant__name=config().cluster.tenant)
     found = SshKey.objects.filter(is_named, fingerprint=key_fingerprint, revoked=False)
-    return found[0] if len(found) == 1 else None
+    return found[0] if [one.fingerprint for one in found] == [key_fingerprint] else None
 
 
 def describe(key: SshKey) -> dict[str, Any]:

@@ -3168,7 +3168,8 @@ $$;
 CREATE OR REPLACE FUNCTION bucket_revisions(the_name text)
 RETURNS TABLE (id uuid, revision bigint, owner_revision bigint) LANGUAGE sql STABLE AS $$
     SELECT b.id, b.revision, (SELECT o.revision FROM tenant o WHERE o.id = b.tenant_id)
-    FROM bucket b WHERE b.name BETWEEN the_name AND the_name ORDER BY b.name LIMIT 1
+    FROM bucket b WHERE b.name BETWEEN the_name AND the_name AND coalesce(b.name = the_name, false)
+    ORDER BY b.name LIMIT 1
 $$;
 
 -- Who asks and of which bucket, by the revisions there are now: one row for each element.
@@ -4820,7 +4821,8 @@ $$;
 CREATE OR REPLACE FUNCTION bucket_revisions(the_name text)
 RETURNS TABLE (id uuid, revision bigint, owner_revision bigint) LANGUAGE sql STABLE AS $$
     SELECT b.id, b.revision, (SELECT o.revision FROM tenant o WHERE o.id = b.tenant_id)
-    FROM bucket b WHERE b.name BETWEEN the_name AND the_name ORDER BY b.name LIMIT 1
+    FROM bucket b WHERE b.name BETWEEN the_name AND the_name AND coalesce(b.name = the_name, false)
+    ORDER BY b.name LIMIT 1
 $$;
 
 -- Who asks and of which bucket, by the revisions there are now: one row for each element.
@@ -5362,6 +5364,9 @@ CREATE TABLE row_slot (
     table_name text, slot tid NOT NULL, key text, PRIMARY KEY (key, table_name)
 );
 CREATE INDEX row_slot_place ON row_slot (table_name, slot);
+CREATE TABLE former_slot (
+    table_name text, slot tid, key text NOT NULL, PRIMARY KEY (table_name, slot)
+);
 
 -- migration storage_nodes.0025_journal_version_and_purge_time
 ALTER TABLE "node" ADD COLUMN "journal_version" smallint DEFAULT 1 NOT NULL;

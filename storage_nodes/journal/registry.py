@@ -192,6 +192,7 @@ EXEMPT = {
     "access_key_use": "History only.",
     "request_watch": "Lasts only while somebody watches requests.",
     "feed_cursor": "Positions mean nothing in a rebuilt database; consumers resync.",
+    "former_slot": "It describes one database's pages.",
     "identity_sync": "The next synchronization writes it again.",
     "iam_session": "Clients request new temporary credentials.",
     "import_item": "Running the import again finds what is missing.",

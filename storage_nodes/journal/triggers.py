@@ -34,7 +34,7 @@ DIGESTED = {
         "iam_service_account", "identity_source", "identity_account", "second_factor", "kms_key",
         "bucket", "bucket_document",
     ), ""),
-    "segment": "epoch, drives, lost_ranges",
+    "segment": "epoch, drives, lost_ranges, filled_at",
     "version": "lock_mode, lock_until, lock_hold, tags, acl, headers",
 }  # fmt: skip
 # Triggers fire in the order of their names, and `verify_digest` must see the new revision.

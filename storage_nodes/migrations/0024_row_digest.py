@@ -13,7 +13,10 @@ CREATE TABLE row_digest (
 CREATE TABLE row_slot (
     table_name text, slot tid NOT NULL, key text, PRIMARY KEY (key, table_name)
 );
-CREATE INDEX row_slot_place ON row_slot (table_name, slot)
+CREATE INDEX row_slot_place ON row_slot (table_name, slot);
+CREATE TABLE former_slot (
+    table_name text, slot tid, key text NOT NULL, PRIMARY KEY (table_name, slot)
+)
 """
 REVERSE = """
 DO $$ DECLARE name regproc; BEGIN
@@ -22,7 +25,7 @@ DO $$ DECLARE name regproc; BEGIN
         EXECUTE 'DROP FUNCTION ' || name || ' CASCADE';
     END LOOP;
 END $$;
-DROP TABLE row_digest, row_slot
+DROP TABLE row_digest, row_slot, former_slot
 """
 
 

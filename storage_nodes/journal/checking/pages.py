@@ -31,7 +31,7 @@ _CONCURRENTLY_FROM_BYTES = 64 << 20
 # Emptying one of these loses only statistics, or what a job works out again.
 _DISPOSABLE = (
     "job_done", "traffic_sample", "capacity_sample", "failed_request", "access_key_use",
-    "segment_check", "quota_bound", "row_digest", "row_slot",
+    "segment_check", "quota_bound", "row_digest", "row_slot", "former_slot",
 )  # fmt: skip
 # amcheck knows only B-trees. This GIN index says whether a drive still holds data.
 _DISAGREEMENTS = {

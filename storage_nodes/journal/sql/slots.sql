@@ -1,5 +1,8 @@
 -- After a table page was lost, new rows take its slots, and the old index entries lead to them: one user's id would find
 -- another user. `row_slot` says where each row is, so that a write can test its page for rows that are gone undeleted.
+-- A deleted or moved row keeps its index entries until a vacuum, so `former_slot` says which row last left each slot.
+--
+-- In these tables, no statement may change several primary keys, and no trigger may delete the row just written.
 
 CREATE OR REPLACE FUNCTION primary_key_of(the_table regclass, OUT name name, OUT type regtype) LANGUAGE sql STABLE AS $$
     SELECT attname, atttypid FROM pg_index JOIN pg_attribute ON attrelid = indrelid AND attnum = indkey[0]
@@ -24,7 +27,14 @@ BEGIN
     ELSIF TG_OP = 'DELETE' OR OLD.%2$I <> NEW.%2$I THEN
         DELETE FROM row_slot WHERE key = OLD.%2$I::text COLLATE "default" AND (table_name = %1$L) IS TRUE;
     END IF;
+    IF TG_OP <> 'INSERT' THEN
+        INSERT INTO former_slot VALUES (%1$L, OLD.ctid, OLD.%2$I)
+            ON CONFLICT (table_name, slot) DO UPDATE SET key = excluded.key;
+    END IF;
     IF TG_OP <> 'DELETE' THEN
+        PERFORM FROM (SELECT key FROM former_slot WHERE table_name = %1$L AND slot = NEW.ctid LIMIT 1) s
+          WHERE (SELECT bool_or(r.ctid IS NOT NULL AND r.%2$I::text <> s.key) FROM %1$I r WHERE r.%2$I = s.key::%3$s);
+        PERFORM refuse_outdated(%1$L, FOUND);
         INSERT INTO row_slot VALUES (%1$L, NEW.ctid, NEW.%2$I)
             ON CONFLICT (key, table_name) DO UPDATE SET slot = excluded.slot;
         next_page := '(' || (NEW.ctid::text::point)[0]::bigint + 1 || ',0)';

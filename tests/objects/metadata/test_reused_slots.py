@@ -78,3 +78,13 @@ def test_a_session_cannot_take_the_slot_of_a_lost_one(database):
         statements.changed(insert, "deleted")
         statements.changed("DELETE FROM django_session")
     assert not statements.rows("SELECT FROM row_slot WHERE table_name = 'django_session'")
+
+
+def test_an_ended_session_does_not_become_the_next_one(database):
+    insert = "INSERT INTO django_session VALUES (%s, '', now())"
+    statements.changed(insert, "ended")
+    statements.changed("DELETE FROM django_session")
+    lose_pages("django_session")
+
+    with pytest.raises(InternalError, match="django_session is outdated or missing"):
+        statements.changed(insert, "new")

@@ -73,7 +73,10 @@ class Restored:
 
     indexes: list[int]  # shards that are there now
     others: dict[int, str]  # found bad on the way
-    lacks_records: bool = False  # which verify in no copy
+
+
+class _LacksRecords(Exception):
+    """The new copies would lack records that verify in no copy. Nothing was written."""
 
 
 class _BeyondRedundancy(NotYet):
@@ -140,12 +143,10 @@ def _restore_broken(
     if targets:
         yield Step(done=0, total=total)
         try:
-            restored = run(restore(shards, targets, here))
+            restored = _restore(row, shards, targets, here)
         except NotEnoughShards as why:
             # Nothing was changed; what is lost may come back, with its drive or its node.
             raise _BeyondRedundancy(why.message, after_s=AGAIN_AFTER_S) from why
-        if restored.indexes and restored.lacks_records:
-            losses.note_filling(row.id)
         for index, state in restored.others.items():
             layouts.noticed(row, index, state)
         COPIED.hit()
@@ -307,8 +308,23 @@ def _targets(row: SegmentRow, broken: Collection[int], here: Storage) -> dict[in
     return targets
 
 
+def _restore(
+    row: SegmentRow, shards: CodedLayout | Copies, targets: Mapping[int, int], here: Storage
+) -> Restored:
+    """An incomplete copy is recorded before it exists, because it looks complete afterwards."""
+    try:
+        return run(restore(shards, targets, here, may_lack_records=False))
+    except _LacksRecords:
+        losses.note_filling(row.id)
+        return run(restore(shards, targets, here))
+
+
 async def restore(
-    shards: CodedLayout | Copies, targets: Mapping[int, int], here: Storage
+    shards: CodedLayout | Copies,
+    targets: Mapping[int, int],
+    here: Storage,
+    *,
+    may_lack_records: bool = True,
 ) -> Restored:
     """Write the shards. A damaged one keeps its name until its whole and durable successor takes
     that over.
@@ -322,7 +338,7 @@ async def restore(
     if isinstance(shards, CodedLayout):
         others = await rebuild.restore(shards, targets, stores, in_the_way=in_the_way)
         return Restored(list(targets), others)
-    return await _restore_copies(shards, targets, in_the_way, here)
+    return await _restore_copies(shards, targets, in_the_way, here, may_lack_records)
 
 
 async def _restore_copies(
@@ -330,6 +346,7 @@ async def _restore_copies(
     targets: Mapping[int, int],
     in_the_way: Collection[int],
     here: Storage,
+    may_lack_records: bool,
 ) -> Restored:
     """Write the copies.
 
@@ -344,6 +361,8 @@ async def _restore_copies(
             for index, drive in targets.items()
             if await _is_lost_for_good(shards, index, here)
         }
+        if targets and not may_lack_records:
+            raise _LacksRecords
         lost = set(space.lost)
         shards = replace(shards, records=[one for one in shards.records if one not in lost])
     for index, drive in targets.items():
@@ -352,7 +371,7 @@ async def _restore_copies(
             shards, space.content, header, stores[drive], is_in_the_way=index in in_the_way
         )
     others = dict.fromkeys(space.damaged - targets.keys(), "corrupt")
-    return Restored(list(targets), others, lacks_records=bool(space.lost))
+    return Restored(list(targets), others)
 
 
 async def _is_lost_for_good(shards: Copies, index: int, here: Storage) -> bool:
