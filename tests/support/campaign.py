@@ -182,6 +182,7 @@ class Campaign:
 
     def _judgement(self, *, attempts: int, forgotten_since: int) -> Judgement:
         self.store.wait_until_ready()
+        self.store.assert_no_alarm()
         return asyncio.run(self._judge(attempts, forgotten_since))
 
     def counts(self) -> dict[str, int]:

@@ -32,6 +32,7 @@ def unpacked(release, settings):
                 fcntl.flock(lock, fcntl.LOCK_EX)
             try:
                 yield store
+                store.assert_no_alarm()
             finally:
                 store.discard()
 

@@ -258,6 +258,14 @@ class LocalStore:
         wait_for(lambda: _status(f"{url}/admin/login/") == 200, "the console", tail=self.log_tail)
         return url
 
+    def assert_no_alarm(self) -> None:
+        """No check has reported damage to the database, in any start so far."""
+        alarms = (b"The database is damaged", b"was damaged, and has been", b"outdated or missing")
+        assert not list(self.home.glob("postgresql.damaged*"))
+        for log in (self.home / "logs").glob("*.log"):
+            text = log.read_bytes()
+            assert not [text[text.index(one) :][:300] for one in alarms if one in text], log.name
+
     def log_tail(self) -> str:
         """The end of every log, for a failure's message."""
         parts = []

@@ -87,6 +87,7 @@ class Pair:
                 statements.changed(f"INSERT INTO {table} {restored}", saved)
         finally:
             statements.changed("RESET session_replication_role")
+            statements.rows("SELECT reset_digests()")
         begin_history()
 
 
