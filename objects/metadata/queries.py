@@ -19,12 +19,13 @@ FROM upload_by_id(%s) WHERE bucket_id = %s AND key = %s
 """
 _PARTS_AFTER = """
 SELECT id, number, size, etag, checksums, last_modified FROM part
-WHERE upload_id = %s AND number > %s ORDER BY number LIMIT %s
+WHERE same(upload_id, %s) AND number > %s ORDER BY number LIMIT %s
 """
 _PARTS_NUMBERED = """
 SELECT id, number, size, etag, checksums, last_modified
 FROM (SELECT %s::uuid, unnest(%s::integer[])) AS wanted (upload, n),
-     LATERAL (SELECT * FROM part WHERE upload_id = wanted.upload AND number = wanted.n OFFSET 0) p
+     LATERAL (SELECT * FROM part WHERE same(upload_id, wanted.upload)
+                 AND number = wanted.n OFFSET 0) p
 """
 _COMPLETED = """
 SELECT id, etag, checksums, last_modified, is_null, size, tags, is_latest

@@ -46,7 +46,7 @@ BEGIN
         RETURN result;
     END IF;
     PERFORM drop_parts(ARRAY(
-        SELECT id FROM part WHERE upload_id = made.upload_id AND number = made.number));
+        SELECT id FROM part WHERE same(upload_id, made.upload_id) AND number = made.number));
     made.seq := nextval('version_seq');
     made.last_modified := moment;
     result := ROW('done', made.id, made.seq, moment, false, false, 0, 0, 0);
@@ -131,7 +131,7 @@ BEGIN
         UPDATE extent SET version_id = made.id, part_id = NULL, position = placed.position
         WHERE same(id, placed.id);
     END LOOP;
-    PERFORM drop_parts(ARRAY(SELECT id FROM part WHERE upload_id = the_upload));
+    PERFORM drop_parts(ARRAY(SELECT id FROM part WHERE same(upload_id, the_upload)));
     UPDATE upload SET state = 'completed', completed = body -> 'completed',
         completed_at = clock_timestamp(), version_id = made.id
     WHERE id = the_upload;
@@ -159,7 +159,7 @@ BEGIN
         result.outcome := 'no_upload';
         RETURN result;
     END IF;
-    PERFORM drop_parts(ARRAY(SELECT id FROM part WHERE upload_id = the_upload));
+    PERFORM drop_parts(ARRAY(SELECT id FROM part WHERE same(upload_id, the_upload)));
     PERFORM record_position(bucket_id, key, id, (extract(epoch FROM initiated) * 1000000)::bigint)
     FROM upload_by_id(the_upload);
     DELETE FROM upload WHERE id = the_upload;
@@ -188,7 +188,7 @@ BEGIN
     PERFORM pg_advisory_xact_lock(lock_key(the_id, ''));
     SELECT * INTO it FROM upload_by_id(the_id) WHERE state = 'open';
     SELECT max(last_modified), coalesce(max(seq), 0) INTO latest, latest_seq
-      FROM part WHERE upload_id = the_id;
+      FROM part WHERE same(upload_id, the_id);
     IF it.id IS NULL OR greatest(it.initiated, latest) >= clock_timestamp() - older_than THEN
         RETURN false;
     END IF;

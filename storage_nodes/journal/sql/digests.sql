@@ -18,7 +18,7 @@ BEGIN
     CASE the_kind
         WHEN 'version' THEN RETURN md5(
             (r.lock_mode, extract(epoch FROM r.lock_until), r.lock_hold, r.tags, r.acl, r.headers)::text);
-        WHEN 'segment' THEN RETURN md5((r.epoch, r.drives)::text);
+        WHEN 'segment' THEN RETURN md5((r.epoch, r.drives, extract(epoch FROM r.filled_at))::text);
         WHEN 'kms_key' THEN RETURN md5((r.enabled, r.versions)::text);
         WHEN 'auth_user' THEN RETURN md5((r.password, r.is_active, r.is_staff, r.is_superuser)::text);
         WHEN 'second_factor' THEN RETURN md5((r.confirmed, md5(r.secret), r.recovery_digests)::text);

@@ -75,7 +75,7 @@ class Restored:
     others: dict[int, str]  # found bad on the way
 
 
-class _LacksRecords(Exception):
+class LacksRecords(Exception):
     """The new copies would lack records that verify in no copy. Nothing was written."""
 
 
@@ -314,7 +314,7 @@ def _restore(
     """An incomplete copy is recorded before it exists, because it looks complete afterwards."""
     try:
         return run(restore(shards, targets, here, may_lack_records=False))
-    except _LacksRecords:
+    except LacksRecords:
         losses.note_filling(row.id)
         return run(restore(shards, targets, here))
 
@@ -362,7 +362,7 @@ async def _restore_copies(
             if await _is_lost_for_good(shards, index, here)
         }
         if targets and not may_lack_records:
-            raise _LacksRecords
+            raise LacksRecords
         lost = set(space.lost)
         shards = replace(shards, records=[one for one in shards.records if one not in lost])
     for index, drive in targets.items():

@@ -48,7 +48,7 @@ def move_shard(row: SegmentRow, move: Move, here: Storage, context: Context) -> 
 
 
 def _copy(row: SegmentRow, move: Move, here: Storage) -> bool:
-    with suppress(NotEnoughShards):
+    with suppress(NotEnoughShards, repair.LacksRecords):
         if not row.lost_ranges and run(_write(layout_of(row, here), move, here)):
             return True
     # Only a drain is worth giving up a file whose bad sectors may become readable again.
@@ -65,5 +65,5 @@ async def _write(shards: CodedLayout | Copies, move: Move, here: Storage) -> boo
             log.info("Shard copy failed; reconstructing it instead", extra=about)
         else:
             return True
-    restored = await repair.restore(shards, {move.index: move.drive}, here)
+    restored = await repair.restore(shards, {move.index: move.drive}, here, may_lack_records=False)
     return bool(restored.indexes)
