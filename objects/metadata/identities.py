@@ -9,7 +9,6 @@ from __future__ import annotations
 import sys
 from collections import OrderedDict
 from collections.abc import Awaitable, Callable, Hashable
-from itertools import islice
 from typing import Any, Generic, TypeVar
 
 from buckets.access_levels import MAPPED, levels_from
@@ -90,11 +89,6 @@ class Remembered(Generic[Value]):
                 self._forget(next(iter(self._values)))
             metrics.cache_size.set(self._bytes, self._kind)
         return loaded
-
-    def expire(self, count: int) -> None:
-        """Have the oldest values loaded again."""
-        for name in list(islice(self._values, count)):
-            self._forget(name)
 
     def _forget(self, name: Hashable) -> None:
         kept = self._values.pop(name, None)

@@ -9,7 +9,6 @@ committed before it was asked; what is remembered is used only at the revisions 
 
 from __future__ import annotations
 
-import asyncio
 from collections import OrderedDict
 from collections.abc import Awaitable, Callable
 from typing import Any, NamedTuple, NoReturn
@@ -49,7 +48,6 @@ _REST = "SELECT parts, locations FROM find_rest(%s)"
 _ID, _PARTS_AT, _LOCATIONS_AT = 6, 17, 21
 _MOST_LOCATIONS = 64
 _LEAST_TEXT = 100  # of one location
-CACHE_S, _EXPIRED_AT_ONCE = 60.0, 200
 _STANDINGS = 10_000
 
 Screen = Callable[[str, BucketView | None], Awaitable[BucketView | None]]
@@ -76,7 +74,7 @@ class Lookups:
 
     __slots__ = (
         "_asked", "_buckets", "_callers", "_guard", "_is_asking_alone", "_lanes", "_long",
-        "_standings", "_timer", "_versions", "screen",
+        "_standings", "_versions", "screen",
     )  # fmt: skip
 
     def __init__(
@@ -95,7 +93,6 @@ class Lookups:
         # In a namespace, this decides what clients see of a bucket that is missing or only a copy.
         self.screen: Screen | None = None
         self._guard: Guard | None = None
-        self._timer: asyncio.TimerHandle | None = None
         self._asked: Coalescer[Question, _Answer] = Coalescer(
             self._send, max_batch=MAX_BATCH, lanes=connections, turns=_TURNS, send_from=_SEND_FROM
         )
@@ -256,15 +253,7 @@ class Lookups:
                 self._standings.popitem(last=False)
         else:
             self._standings.pop((question.access_key, question.bucket), None)
-        self._timer = self._timer or asyncio.get_running_loop().call_later(CACHE_S, self._forget)
         return standing
-
-    def _forget(self) -> None:
-        """An older page brings back cached revisions too, and only a load checks the digests."""
-        self._timer = None
-        self._standings.clear()
-        self._callers.expire(_EXPIRED_AT_ONCE)
-        self._buckets.expire(_EXPIRED_AT_ONCE)
 
 
 def _is_cut_short(row: Row) -> bool:

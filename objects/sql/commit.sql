@@ -24,6 +24,8 @@ BEGIN
     IF decision ? 'key' THEN
         SELECT b.revision = (decision ->> 'bucket_revision')::bigint
                AND o.revision = (decision ->> 'owner_revision')::bigint
+               AND NOT EXISTS (SELECT FROM outdated_revisions(
+                   ARRAY[b.id, b.tenant_id]::text[], ARRAY[b.revision, o.revision]::text[]) OFFSET 0)
                AND c.key_revision = (decision ->> 'key_revision')::bigint
                AND c.user_revision = (decision ->> 'user_revision')::bigint
                AND c.tenant_revision = (decision ->> 'tenant_revision')::bigint
@@ -39,6 +41,8 @@ BEGIN
     ELSIF decision ? 'bucket_revision' THEN
         SELECT b.revision = (decision ->> 'bucket_revision')::bigint
                AND o.revision = (decision ->> 'owner_revision')::bigint
+               AND NOT EXISTS (SELECT FROM outdated_revisions(
+                   ARRAY[b.id, b.tenant_id]::text[], ARRAY[b.revision, o.revision]::text[]) OFFSET 0)
                AND (b.needs_lease IS NOT TRUE OR namespace_may_write(b.id)),
                b.versioning,
                coalesce(b.quota_bytes, b.quota_objects, o.quota_bytes, o.quota_objects) IS NOT NULL

@@ -9,9 +9,9 @@ BEGIN
             USING MESSAGE = format('bucket %s holds versions', OLD.id), CONSTRAINT = 'version_bucket';
     END IF;
     DELETE FROM extent USING part, upload
-        WHERE extent.part_id = part.id AND part.upload_id = upload.id AND upload.bucket_id = OLD.id;
-    DELETE FROM part USING upload WHERE part.upload_id = upload.id AND upload.bucket_id = OLD.id;
-    DELETE FROM upload WHERE bucket_id = OLD.id;
+        WHERE same(extent.part_id, part.id) AND same(part.upload_id, upload.id) AND same(upload.bucket_id, OLD.id);
+    DELETE FROM part USING upload WHERE same(part.upload_id, upload.id) AND same(upload.bucket_id, OLD.id);
+    DELETE FROM upload WHERE same(bucket_id, OLD.id);
     DELETE FROM usage WHERE bucket_id = OLD.id;
     RETURN OLD;
 END

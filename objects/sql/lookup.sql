@@ -24,7 +24,9 @@ SET LOCAL check_function_bodies = off;
 
 CREATE OR REPLACE FUNCTION caller_revisions(the_key text)
 RETURNS TABLE (key_revision bigint, user_revision bigint, tenant_revision bigint) LANGUAGE sql STABLE AS $$
-    SELECT k.revision, u.revision, (SELECT t.revision FROM tenant t WHERE t.id = u.tenant_id)
+    SELECT k.revision, u.revision, (
+        SELECT t.revision FROM tenant t WHERE t.id = u.tenant_id AND NOT EXISTS (SELECT FROM outdated_revisions(
+            ARRAY[the_key, k.user_id, t.id]::text[], ARRAY[k.revision, u.revision, t.revision]::text[]) OFFSET 0))
     FROM (SELECT revision, user_id FROM access_key WHERE id = the_key
           UNION ALL
           SELECT revision, user_id FROM delegated_credential(the_key) WHERE strpos(the_key, ':') > 0) k,
@@ -34,7 +36,9 @@ $$;
 
 CREATE OR REPLACE FUNCTION bucket_revisions(the_name text)
 RETURNS TABLE (id uuid, revision bigint, owner_revision bigint) LANGUAGE sql STABLE AS $$
-    SELECT b.id, b.revision, (SELECT o.revision FROM tenant o WHERE o.id = b.tenant_id)
+    SELECT b.id, b.revision, (
+        SELECT o.revision FROM tenant o WHERE o.id = b.tenant_id AND NOT EXISTS (SELECT FROM outdated_revisions(
+            ARRAY[b.id, o.id]::text[], ARRAY[b.revision, o.revision]::text[]) OFFSET 0))
     FROM bucket b WHERE b.name BETWEEN the_name AND the_name AND coalesce(b.name = the_name, false)
     ORDER BY b.name LIMIT 1
 $$;

@@ -11,7 +11,7 @@ $$;
 CREATE OR REPLACE FUNCTION lost_extents() RETURNS TABLE (segment_id uuid, version_id uuid, part_id uuid)
 LANGUAGE sql STABLE ROWS 10 SET enable_seqscan = off SET jit = off AS $$
     SELECT s.id, e.version_id, e.part_id
-      FROM segment s, LATERAL (SELECT * FROM extent WHERE segment_id = s.id OFFSET 0) e
+      FROM segment s, LATERAL (SELECT * FROM extent WHERE same(segment_id, s.id) OFFSET 0) e
      WHERE s.lost_ranges IS NOT NULL
        AND overlaps_loss(s.lost_ranges,
                          e."offset" + CASE WHEN e.record_size IS NULL THEN 0 ELSE 64 + e.skip END, e.length)

@@ -23,7 +23,7 @@ BEGIN
     END IF;
     holders := ARRAY(
         SELECT v.id FROM jsonb_array_elements_text(listed) AS l (id),
-             LATERAL (SELECT *, EXISTS (SELECT FROM extent WHERE version_id = version.id) AS is_local
+             LATERAL (SELECT *, EXISTS (SELECT FROM extent WHERE same(version_id, version.id)) AS is_local
                       FROM version WHERE same(id, l.id::uuid) OFFSET 0) v
         WHERE v.tiering ->> 'copy' = the_id::text
         ORDER BY (NOT v.is_local AND (v.lock_hold OR retention_holds(v.lock_until))) IS NOT TRUE,
@@ -53,9 +53,9 @@ BEGIN
         held := CASE
             WHEN it.size = 0 THEN 'empty'
             WHEN it.tiering ? 'target' THEN
-                CASE WHEN EXISTS (SELECT FROM extent WHERE version_id = it.id) THEN 'moving' ELSE 'fetching' END
+                CASE WHEN EXISTS (SELECT FROM extent WHERE same(version_id, it.id)) THEN 'moving' ELSE 'fetching' END
             WHEN it.tiering ?| ARRAY['restore_days', 'restored_until'] THEN 'restored'
-            WHEN EXISTS (SELECT FROM extent WHERE version_id = it.id) THEN 'kept'
+            WHEN EXISTS (SELECT FROM extent WHERE same(version_id, it.id)) THEN 'kept'
             ELSE 'none' END;
     END IF;
     UPDATE remote_copy SET local_copy = held, locked_until = until

@@ -36,7 +36,7 @@ BEGIN
         END IF;
     ELSIF NOT body ? 'extents' AND old.tiering ? 'copy' AND old.size > 0
           AND (moved.tiering ->> 'copy' IS NULL OR moved.tiering ? 'restored_until')
-          AND NOT EXISTS (SELECT FROM extent WHERE version_id = old.id) THEN
+          AND NOT EXISTS (SELECT FROM extent WHERE same(version_id, old.id)) THEN
         -- The caller counted on a local copy that has been dropped since.
         RETURN result;
     END IF;

@@ -28,7 +28,10 @@ T = TypeVar("T")
 # How long a process may miss that a key was rotated or disabled.
 CACHE_S = 2.0
 _MAX_CACHED = 10_000
-_KEY = "SELECT name, tenant_id, enabled, versions FROM kms_key WHERE name = %s"
+_KEY = """
+SELECT name, tenant_id, enabled, versions FROM kms_key k
+ WHERE same(name, %s) AND verified('kms_key', k)
+"""
 
 
 class Key(NamedTuple):

@@ -29,13 +29,9 @@ SELECT k.revision, u.revision, t.revision, c.id, k.secret, k.enabled, k.expires_
              WHERE id = substr(c.id, 9) AND starts_with(c.id, 'session:')), c.id))
 FROM (SELECT %s::text AS id) c,
      LATERAL (SELECT revision, user_id, enabled, expires_at, NULL AS scope, secret
-                FROM access_key a
-               WHERE same(id, c.id)
-                 AND refuse_outdated('access_key', row_is_outdated('access_key', a))
+                FROM access_key a WHERE same(id, c.id) AND verified('access_key', a)
               UNION ALL SELECT *, NULL FROM delegated_credential(c.id)) k,
-     LATERAL (SELECT * FROM account_user a WHERE same(id, k.user_id)
-                 AND refuse_outdated('account_user', row_is_outdated('account_user', a))
-              OFFSET 0) u,
+     LATERAL (SELECT * FROM account_user WHERE same(id, k.user_id) OFFSET 0) u,
      LATERAL (SELECT * FROM tenant WHERE same(id, u.tenant_id) OFFSET 0) t
 """
 

@@ -8,6 +8,7 @@ from collections.abc import Sequence
 from datetime import datetime
 
 from django.db import transaction
+from django.db.models.expressions import RawSQL
 
 from objstore_core.base import clock
 from objstore_core.base.errors import ValidationError
@@ -62,10 +63,9 @@ def check_expiry(expires_at: datetime | None) -> None:
 
 def find(secret: str) -> ApiToken | None:
     """The token with this secret, even if it is revoked or expired."""
-    digest = _digest(secret)
-    found = ApiToken.objects.select_related("user__tenant").filter(digest=digest).first()
-    # After a lost page, the index may lead to another row.
-    return found if found and found.digest == digest else None
+    check = RawSQL("verified('api_token', api_token) AND verify_user(api_token.user_id)", [])
+    found = ApiToken.objects.select_related("user__tenant").annotate(is_verified=check)
+    return found.filter(digest=_digest(secret)).first()
 
 
 def is_valid(token: ApiToken) -> bool:

@@ -9,6 +9,7 @@ from uuid import UUID
 
 from django.db.models import Q
 
+from objstore_core.django_helpers import statements
 from objstore_core.tenants.iam import policies
 from objstore_core.tenants.iam.external import ExternalAccount, IdentityMapping
 from objstore_core.tenants.iam.models import ManagedPolicy, iam_arn
@@ -38,6 +39,7 @@ def resolve(account: ExternalAccount, present_tenant: UUID | None) -> Grant:
     applies |= Q(kind="user", entries__has_key=account.external_id)
     if account.group_ids:
         applies |= Q(kind="group", entries__has_any_keys=account.group_ids)
+    statements.rows("SELECT verify_identity_source(%s)", source.id)
     mappings = list(source.mappings.filter(applies).select_related("group").order_by("id"))
     possible = [one.group.tenant_id for one in mappings]
     if claimed and source.tenant_id:

@@ -39,7 +39,7 @@ from objstore_features.replication.receiving.staging import Staging
 from objstore_features.replication.transfers.pump import piece_bytes, size_class
 
 _META = "x-amz-meta-"
-_IS_HERE = "SELECT true FROM version WHERE id = %s"
+_IS_HERE = "SELECT true FROM version WHERE same(id, %s)"
 
 
 class ChangedAtSource(Refused):

@@ -13,8 +13,8 @@ from django_htmx.http import HttpResponseClientRedirect
 
 from objstore_api.rest.problems import problem
 from objstore_core.base.config import config
+from objstore_core.django_helpers import statements
 from objstore_core.tenants import second_factor
-from objstore_core.tenants.models import SecondFactor
 
 # All that a log-in can reach until it has set up a required second factor.
 _ENROLMENT_PATHS = (
@@ -22,6 +22,9 @@ _ENROLMENT_PATHS = (
 )  # fmt: skip
 _ENROLMENT_PREFIXES = ("/static/", "/ui/login/oidc/", "/oauth_callback")
 _PAGE_PREFIXES = ("/ui/", "/admin/", "/api/v1/docs")
+_HAS_DEVICE = """
+SELECT EXISTS (SELECT FROM second_factor WHERE user_id = %s) WHERE verify_login(%s, %s)
+"""
 
 
 class RequireSecondFactor(MiddlewareMixin):
@@ -33,9 +36,10 @@ class RequireSecondFactor(MiddlewareMixin):
 
 
 def _verified(request: HttpRequest, user: Any) -> Any:
-    if user.is_anonymous or user.is_verified():
+    if user.is_anonymous:
         return user
-    if SecondFactor.objects.filter(user_id=user.pk).exists():
+    has_device = statements.one(_HAS_DEVICE, user.pk, user.pk, request.session.session_key)
+    if has_device and not user.is_verified():
         request.session.flush()
         return AnonymousUser()
     return user

@@ -1973,9 +1973,9 @@ BEGIN
             USING MESSAGE = format('bucket %s holds versions', OLD.id), CONSTRAINT = 'version_bucket';
     END IF;
     DELETE FROM extent USING part, upload
-        WHERE extent.part_id = part.id AND part.upload_id = upload.id AND upload.bucket_id = OLD.id;
-    DELETE FROM part USING upload WHERE part.upload_id = upload.id AND upload.bucket_id = OLD.id;
-    DELETE FROM upload WHERE bucket_id = OLD.id;
+        WHERE same(extent.part_id, part.id) AND same(part.upload_id, upload.id) AND same(upload.bucket_id, OLD.id);
+    DELETE FROM part USING upload WHERE same(part.upload_id, upload.id) AND same(upload.bucket_id, OLD.id);
+    DELETE FROM upload WHERE same(bucket_id, OLD.id);
     DELETE FROM usage WHERE bucket_id = OLD.id;
     RETURN OLD;
 END
@@ -2632,6 +2632,8 @@ BEGIN
     IF decision ? 'key' THEN
         SELECT b.revision = (decision ->> 'bucket_revision')::bigint
                AND o.revision = (decision ->> 'owner_revision')::bigint
+               AND NOT EXISTS (SELECT FROM outdated_revisions(
+                   ARRAY[b.id, b.tenant_id]::text[], ARRAY[b.revision, o.revision]::text[]) OFFSET 0)
                AND c.key_revision = (decision ->> 'key_revision')::bigint
                AND c.user_revision = (decision ->> 'user_revision')::bigint
                AND c.tenant_revision = (decision ->> 'tenant_revision')::bigint
@@ -2647,6 +2649,8 @@ BEGIN
     ELSIF decision ? 'bucket_revision' THEN
         SELECT b.revision = (decision ->> 'bucket_revision')::bigint
                AND o.revision = (decision ->> 'owner_revision')::bigint
+               AND NOT EXISTS (SELECT FROM outdated_revisions(
+                   ARRAY[b.id, b.tenant_id]::text[], ARRAY[b.revision, o.revision]::text[]) OFFSET 0)
                AND (b.needs_lease IS NOT TRUE OR namespace_may_write(b.id)),
                b.versioning,
                coalesce(b.quota_bytes, b.quota_objects, o.quota_bytes, o.quota_objects) IS NOT NULL
@@ -3157,7 +3161,9 @@ SET LOCAL check_function_bodies = off;
 
 CREATE OR REPLACE FUNCTION caller_revisions(the_key text)
 RETURNS TABLE (key_revision bigint, user_revision bigint, tenant_revision bigint) LANGUAGE sql STABLE AS $$
-    SELECT k.revision, u.revision, (SELECT t.revision FROM tenant t WHERE t.id = u.tenant_id)
+    SELECT k.revision, u.revision, (
+        SELECT t.revision FROM tenant t WHERE t.id = u.tenant_id AND NOT EXISTS (SELECT FROM outdated_revisions(
+            ARRAY[the_key, k.user_id, t.id]::text[], ARRAY[k.revision, u.revision, t.revision]::text[]) OFFSET 0))
     FROM (SELECT revision, user_id FROM access_key WHERE id = the_key
           UNION ALL
           SELECT revision, user_id FROM delegated_credential(the_key) WHERE strpos(the_key, ':') > 0) k,
@@ -3167,7 +3173,9 @@ $$;
 
 CREATE OR REPLACE FUNCTION bucket_revisions(the_name text)
 RETURNS TABLE (id uuid, revision bigint, owner_revision bigint) LANGUAGE sql STABLE AS $$
-    SELECT b.id, b.revision, (SELECT o.revision FROM tenant o WHERE o.id = b.tenant_id)
+    SELECT b.id, b.revision, (
+        SELECT o.revision FROM tenant o WHERE o.id = b.tenant_id AND NOT EXISTS (SELECT FROM outdated_revisions(
+            ARRAY[b.id, o.id]::text[], ARRAY[b.revision, o.revision]::text[]) OFFSET 0))
     FROM bucket b WHERE b.name BETWEEN the_name AND the_name AND coalesce(b.name = the_name, false)
     ORDER BY b.name LIMIT 1
 $$;
@@ -4285,6 +4293,8 @@ BEGIN
     IF decision ? 'key' THEN
         SELECT b.revision = (decision ->> 'bucket_revision')::bigint
                AND o.revision = (decision ->> 'owner_revision')::bigint
+               AND NOT EXISTS (SELECT FROM outdated_revisions(
+                   ARRAY[b.id, b.tenant_id]::text[], ARRAY[b.revision, o.revision]::text[]) OFFSET 0)
                AND c.key_revision = (decision ->> 'key_revision')::bigint
                AND c.user_revision = (decision ->> 'user_revision')::bigint
                AND c.tenant_revision = (decision ->> 'tenant_revision')::bigint
@@ -4300,6 +4310,8 @@ BEGIN
     ELSIF decision ? 'bucket_revision' THEN
         SELECT b.revision = (decision ->> 'bucket_revision')::bigint
                AND o.revision = (decision ->> 'owner_revision')::bigint
+               AND NOT EXISTS (SELECT FROM outdated_revisions(
+                   ARRAY[b.id, b.tenant_id]::text[], ARRAY[b.revision, o.revision]::text[]) OFFSET 0)
                AND (b.needs_lease IS NOT TRUE OR namespace_may_write(b.id)),
                b.versioning,
                coalesce(b.quota_bytes, b.quota_objects, o.quota_bytes, o.quota_objects) IS NOT NULL
@@ -4810,7 +4822,9 @@ SET LOCAL check_function_bodies = off;
 
 CREATE OR REPLACE FUNCTION caller_revisions(the_key text)
 RETURNS TABLE (key_revision bigint, user_revision bigint, tenant_revision bigint) LANGUAGE sql STABLE AS $$
-    SELECT k.revision, u.revision, (SELECT t.revision FROM tenant t WHERE t.id = u.tenant_id)
+    SELECT k.revision, u.revision, (
+        SELECT t.revision FROM tenant t WHERE t.id = u.tenant_id AND NOT EXISTS (SELECT FROM outdated_revisions(
+            ARRAY[the_key, k.user_id, t.id]::text[], ARRAY[k.revision, u.revision, t.revision]::text[]) OFFSET 0))
     FROM (SELECT revision, user_id FROM access_key WHERE id = the_key
           UNION ALL
           SELECT revision, user_id FROM delegated_credential(the_key) WHERE strpos(the_key, ':') > 0) k,
@@ -4820,7 +4834,9 @@ $$;
 
 CREATE OR REPLACE FUNCTION bucket_revisions(the_name text)
 RETURNS TABLE (id uuid, revision bigint, owner_revision bigint) LANGUAGE sql STABLE AS $$
-    SELECT b.id, b.revision, (SELECT o.revision FROM tenant o WHERE o.id = b.tenant_id)
+    SELECT b.id, b.revision, (
+        SELECT o.revision FROM tenant o WHERE o.id = b.tenant_id AND NOT EXISTS (SELECT FROM outdated_revisions(
+            ARRAY[b.id, o.id]::text[], ARRAY[b.revision, o.revision]::text[]) OFFSET 0))
     FROM bucket b WHERE b.name BETWEEN the_name AND the_name AND coalesce(b.name = the_name, false)
     ORDER BY b.name LIMIT 1
 $$;
@@ -5004,7 +5020,7 @@ BEGIN
         END IF;
     ELSIF NOT body ? 'extents' AND old.tiering ? 'copy' AND old.size > 0
           AND (moved.tiering ->> 'copy' IS NULL OR moved.tiering ? 'restored_until')
-          AND NOT EXISTS (SELECT FROM extent WHERE version_id = old.id) THEN
+          AND NOT EXISTS (SELECT FROM extent WHERE same(version_id, old.id)) THEN
         -- The caller counted on a local copy that has been dropped since.
         RETURN result;
     END IF;
@@ -5358,7 +5374,7 @@ CREATE TABLE row_digest (
     key text COLLATE "C",
     digest text NOT NULL,
     changed timestamptz NOT NULL DEFAULT now(),
-    PRIMARY KEY (kind, key)
+    PRIMARY KEY (key, kind)
 );
 CREATE TABLE row_slot (
     table_name text, slot tid NOT NULL, key text, PRIMARY KEY (key, table_name)

@@ -28,6 +28,12 @@ IDENTITIES = (
     "temp_url_key",
     "account_metadata",
 )
+# The tables of sql/slots.sql: those in which a wrong row would give access or another's bytes.
+SLOTTED = (
+    *IDENTITIES, "iam_session", "django_session", "tenant", "bucket", "bucket_document", "kms_key",
+    "storage_class", "remote", "remote_copy", "replication_link", "event_target", "segment",
+    "upload", "part",
+)  # fmt: skip
 # The kinds of bucket document that grant or deny access, and the same as an SQL list.
 DOCUMENT_KINDS = ("acl", "container_acl", "mfa_delete", "ownership", "policy", "public_access")
 DOCUMENTS = repr(DOCUMENT_KINDS)

@@ -3,7 +3,7 @@
 from django.apps import AppConfig
 from django.db.backends.signals import connection_created
 
-from storage_nodes.journal import attribution
+from storage_nodes.journal import attribution, rechecked_lookups
 
 
 class JournalConfig(AppConfig):
@@ -13,3 +13,4 @@ class JournalConfig(AppConfig):
 
     def ready(self) -> None:
         connection_created.connect(attribution.attach)
+        rechecked_lookups.register()

@@ -9,7 +9,7 @@ from psycopg import sql
 
 from objstore_core.base.db.conninfo import Connection
 from storage_nodes.journal import schema
-from storage_nodes.journal.access_tables import IDENTITIES
+from storage_nodes.journal.access_tables import SLOTTED
 from storage_nodes.journal.registry import TABLES, Table
 
 _JOURNAL = """
@@ -32,19 +32,14 @@ DIGESTED = {
         "auth_user", "tenant", "account_user", "access_key", "api_token", "ssh_key",
         "console_account", "iam_group", "iam_role", "iam_policy", "iam_oidc_provider",
         "iam_service_account", "identity_source", "identity_account", "second_factor", "kms_key",
-        "bucket", "bucket_document",
+        "bucket", "bucket_document", "iam_membership", "identity_mapping", "temp_url_key",
+        "auth_user_groups", "auth_user_user_permissions", "auth_group_permissions",
     ), ""),
     "segment": "epoch, drives, lost_ranges, filled_at",
     "version": "lock_mode, lock_until, lock_hold, tags, acl, headers",
 }  # fmt: skip
 # Triggers fire in the order of their names, and `verify_digest` must see the new revision.
 _DIGEST = "CREATE TRIGGER {} ON {} FOR EACH ROW EXECUTE FUNCTION keep_digest()"
-# The tables of sql/slots.sql: those in which a wrong row would give access or another's bytes.
-SLOTTED = (
-    *IDENTITIES, "iam_session", "django_session", "tenant", "bucket", "bucket_document", "kms_key",
-    "storage_class", "remote", "remote_copy", "replication_link", "event_target", "segment",
-    "upload", "part",
-)  # fmt: skip
 _WITH_DIGESTS = "SELECT tgrelid::regclass::text FROM pg_trigger WHERE tgname = 'verify_digest'"
 _CHANGED = "to_jsonb(OLD) - {0}::text[] <> to_jsonb(NEW) - {0}::text[]"
 _INSTALLED = """
@@ -78,6 +73,8 @@ def _install_digests(connection: Connection) -> None:
         else:
             connection.execute(_DIGEST.format("verify_digest BEFORE UPDATE OR DELETE", name))
             connection.execute(_DIGEST.format("digest AFTER INSERT", name))
+    if not installed:
+        connection.execute("SELECT digest_restrictions()")
 
 
 def _install(connection: Connection, table: Table) -> None:

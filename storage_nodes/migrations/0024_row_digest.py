@@ -8,7 +8,7 @@ CREATE TABLE row_digest (
     key text COLLATE "C",
     digest text NOT NULL,
     changed timestamptz NOT NULL DEFAULT now(),
-    PRIMARY KEY (kind, key)
+    PRIMARY KEY (key, kind)
 );
 CREATE TABLE row_slot (
     table_name text, slot tid NOT NULL, key text, PRIMARY KEY (key, table_name)

@@ -1,4 +1,4 @@
-"""Recognizes drives that were copied file by file, at whatever path and on whatever machine."""
+"""Recognizes drives that were copied or cloned, at whatever path and on whatever machine."""
 
 from __future__ import annotations
 

@@ -92,7 +92,7 @@ class Place(ABC):
         is_takeover = row.generation < generation
         if row.state == State.FOREIGN and not is_takeover:
             raise NotOwner(f"{row.reason} {instance.FIX}")
-        may_skip = row.state == State.UNRECORDED and not (is_changing and self.is_trusted)
+        may_skip = row.state == State.UNRECORDED and not is_changing
         if may_skip and abs(clock.now() - row.checked) < _RETRY_UNRECORDED:
             self.has_record = False
             return True
@@ -112,7 +112,9 @@ class Place(ABC):
 
     def _take(self, is_changing: bool) -> bool:
         """False if a change may go on without the write, as deletes at a full place must."""
-        text = self.read()  # fails at an empty mount point
+        text = ""
+        with suppress(CannotRecord):  # a takeover may have another way to write
+            text = self.read()  # fails at an empty mount point
         statements.rows("SELECT history_current()")
         present, _ = _present()
         assert present is not None

@@ -24,11 +24,17 @@ def disks_of(mount: Mount) -> tuple[str, ...]:
     """
     if mount.kind == "zfs":
         return (zfs_pool(mount),)
-    try:
-        names = {name for device in _devices(mount) for name in _disks_below(device)}
-    except OSError:
-        return ()
+    disks = (one for one in stack_of(mount) if not any(one.glob("slaves/*")))
+    names = {_NVME_NAMESPACE.sub(r"\1", one.name) for one in disks}
     return () if any(map(_OPAQUE.fullmatch, names)) else tuple(sorted(names))
+
+
+def stack_of(mount: Mount) -> list[Path]:
+    """The sysfs directories of a mount's devices and all below them, upper ones first."""
+    try:
+        return [below for device in _devices(mount) for below in _stack(device)]
+    except OSError:
+        return []
 
 
 def zfs_pool(mount: Mount) -> str:
@@ -42,13 +48,11 @@ def _devices(mount: Mount) -> list[Path]:
     return [SYSFS / "dev/block" / mount.device] if mount.device else []
 
 
-def _disks_below(device: Path) -> set[str]:
+def _stack(device: Path) -> list[Path]:
     device = device.resolve(strict=True)
     if (device / "partition").exists():
         device = device.parent
-    if members := list(device.glob("slaves/*")):
-        return {name for member in members for name in _disks_below(member)}
-    return {_NVME_NAMESPACE.sub(r"\1", device.name)}
+    return [device, *(below for member in device.glob("slaves/*") for below in _stack(member))]
 
 
 def _btrfs_uuid(point: Path) -> UUID:

@@ -5,15 +5,20 @@ from __future__ import annotations
 import ctypes
 import os
 import struct
+from contextlib import suppress
 from pathlib import Path
 
-from storage_nodes.volumes import mounts
+from storage_nodes.volumes import block_devices, mounts
 
 # An attribute that the file system does not have, or does not keep stable, is left out.
+# It can have several values, one on each line.
 Fingerprint = dict[str, str]
 
 _AT_FDCWD, _STATX_BTIME, _BTIME_OFFSET = -100, 0x800, 80
 _LOCAL = {"ext2", "ext3", "ext4", "xfs", "btrfs", "zfs", "bcachefs", "f2fs", "tmpfs"}
+_DISK_IDS = ("wwid", "serial", "device/wwid", "device/serial")
+# These keep a virtual machine's UUID in its configuration.
+_HYPERVISORS = ("QEMU", "VMware")
 
 
 def birth_ns(path: Path) -> int:
@@ -28,16 +33,45 @@ def birth_ns(path: Path) -> int:
 
 def of(path: Path) -> Fingerprint:
     """Raises `OSError` if the file is missing. Device numbers are no part of it."""
-    inode, kind = path.stat().st_ino, mounts.mount_of(path.resolve(), mounts.table()).kind
+    inode, mount = path.stat().st_ino, mounts.mount_of(path.resolve(), mounts.table())
+    kind = mount.kind
     found = {
         "kind": kind.rstrip("234"),
         "birth": birth_ns(path),
         "inode": inode if kind in _LOCAL or kind.startswith("nfs") else 0,
         "file_system": mounts.file_system_id(path) if kind in _LOCAL else "",
+        **of_devices(mount),
     }
     return {name: str(value) for name, value in found.items() if value}
 
 
+def of_devices(mount: mounts.Mount) -> Fingerprint:
+    """What tells a file system from its block-level snapshot or clone."""
+    stack, dmi = block_devices.stack_of(mount), block_devices.SYSFS / "class/dmi/id"
+    volumes = [one for one in _attributes(stack, "dm/uuid") if one.startswith("LVM-")]
+    images = (birth_ns(Path(one)) for one in _attributes(stack, "loop/backing_file"))
+    found = {
+        # A snapshot shares its lower layers with the origin, and their ids have a suffix.
+        "logical_volume": [one for one in volumes if one.count("-") == 1],
+        "image": [str(birth) for birth in images if birth],
+        # A T10 name may only say in which slot a virtual disk is.
+        "disks": [one for one in _attributes(stack, *_DISK_IDS) if not one.startswith("t10.")],
+    }
+    is_virtual = any(one.startswith(_HYPERVISORS) for one in _attributes([dmi], "sys_vendor"))
+    if is_virtual and not found["disks"] and any(one.name[:2] in ("sd", "vd") for one in stack):
+        found["machine"] = _attributes([dmi], "product_uuid")
+    return {name: "\n".join(sorted(values)) for name, values in found.items() if values}
+
+
 def match(one: Fingerprint, other: Fingerprint) -> bool:
-    """Whether they agree in all that both know."""
-    return all(one[name] == other[name] for name in one.keys() & other.keys())
+    """Whether they agree in all that both know. An array needs only one of its former disks."""
+    shared = one.keys() & other.keys()
+    return all({*one[name].split("\n")} & {*other[name].split("\n")} for name in shared)
+
+
+def _attributes(directories: list[Path], *names: str) -> list[str]:
+    found = []
+    for file in (directory / name for directory in directories for name in names):
+        with suppress(OSError):
+            found.append(file.read_text(errors="replace").replace("\0", "").strip())
+    return [text for text in found if text]

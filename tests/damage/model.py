@@ -2,6 +2,7 @@
 
 import json
 import random
+from contextlib import suppress
 
 import boto3
 from botocore.exceptions import BotoCoreError, ClientError
@@ -35,6 +36,7 @@ class Model:
 
     def __init__(self, store):
         self.store, self.s3, self.versions = store, store.s3, {}
+        self._undecided = set()  # the keys whose last write may or may not have taken effect
 
     def write_first_half(self):
         self.s3.create_bucket(Bucket="plain")
@@ -69,6 +71,31 @@ class Model:
         upload = self.s3.create_multipart_upload(Bucket="plain", Key="open")["UploadId"]
         self._upload = {"Bucket": "plain", "Key": "open", "UploadId": upload}
         self.s3.upload_part(**self._upload, PartNumber=1, Body=b"part")
+        self._filled = dict(self.versions)
+
+    def reset(self):
+        """For a fresh copy of the filled store."""
+        self.versions, self._undecided = dict(self._filled), set()
+
+    def use_while_damaged(self):
+        """Before a check, a request may fail or miss an object, but must do no other harm."""
+        for key in (f"late/{number:02}" for number in range(30)):
+            self._undecided.add(key)
+            with suppress(ClientError, BotoCoreError):
+                self._put("locked", key, 1500)
+                self._undecided.remove(key)
+        unreadable = {name for name in self.versions if self._read_error(*name)}
+        with suppress(BotoCoreError):
+            assert all(code(one.head_bucket, Bucket="plain") != "ok" for one in self._revoked)
+            assert code(self._app.put_object, Bucket="plain", Key="denied") != "ok"
+            code(self.s3.delete_object, Bucket="locked", Key="held", VersionId=self._held[2])
+        for name in [one for one in self.versions if one[0] == "plain"][::3]:
+            del self.versions[name]
+            self._undecided.add(name[1])
+            with suppress(ClientError, BotoCoreError):
+                self.s3.delete_object(Bucket="plain", Key=name[1])
+                if name not in unreadable:
+                    self._undecided.remove(name[1])
 
     def check(self):
         """Returns the error of each unreadable version. Anything else that is wrong fails."""
@@ -76,6 +103,7 @@ class Model:
             (bucket, one["Key"], one["VersionId"])
             for bucket in ("plain", "locked")
             for one in self.s3.list_object_versions(Bucket=bucket).get("Versions", ())
+            if one["Key"] not in self._undecided
         }
         assert listed == self.versions.keys(), listed ^ self.versions.keys()
         for client in self._revoked:

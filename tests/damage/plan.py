@@ -56,7 +56,8 @@ def _pairwise(possible):
     while missing:
         chosen.append(max(left, key=lambda cell: len(pairs[cell] & missing)))
         missing -= pairs[chosen[-1]]
-    return sorted(chosen)
+    silent = product(_SINGLED_OUT[:3], ("zeros", "older"))
+    return sorted({*chosen, *(Cell(*pair, is_running=True) for pair in silent)})
 
 
 def _pairs(cell):

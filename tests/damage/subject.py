@@ -1,9 +1,12 @@
 """A filled store, and what one cell of the sweep does to it."""
 
 import json
+import os
 import random
 import re
 import shutil
+import signal
+import time
 from contextlib import suppress
 from typing import NamedTuple
 
@@ -88,10 +91,14 @@ class Subject:
         """Damage a file, and leave the store running. Returns what it did about the damage."""
         chance = random.Random(f"{cell} {seed}")
         self.store.log.write_text("")
+        self.model.reset()
         if cell.is_running:
             self.start()
         if not (files := self.candidates(cell.kind, cell.fault)):
             return None
+        is_in_table = cell.kind.startswith(("table", "index"))
+        if cell.is_running and is_in_table:
+            self.store.sql("CHECKPOINT")  # a dirty page would overwrite the damage
         self.file = file = chance.choice(files)
         older = self._older(file) if cell.fault == "older" else None
         hit = faults.apply(cell.fault, self.root / file, chance, older=older, image=self.image)
@@ -100,6 +107,9 @@ class Subject:
             faults.apply(cell.fault, self.root / other, chance)
         self.may_be_lost = self._keys_in(cell, file, hit)
         if cell.is_running:
+            if is_in_table:
+                self._evict()
+                self.model.use_while_damaged()
             self.run_jobs("collect", "compact", "erase", "scrub_metadata", must_finish=False)
             self.store.stop()
         self.start()
@@ -144,6 +154,14 @@ class Subject:
                 within_s=240 if must_finish else 15,
                 tail=lambda: str(self.store.sql(_WAITING, list(names))),
             )
+
+    def _evict(self):
+        """The death of a backend empties PostgreSQL's buffers, without the checks of a start."""
+        [(backend,)] = self.store.sql("SELECT pg_backend_pid()")
+        os.kill(backend, signal.SIGKILL)
+        time.sleep(1)
+        with suppress(AssertionError):
+            wait_for(self.store.is_ready, "the database", within_s=10)
 
     def _backs_up(self):
         self._backup = self.store.command("backup", "create")

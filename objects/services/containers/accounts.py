@@ -39,8 +39,8 @@ _ELSEWHERE = """
 _KEYS = """
     SELECT t.id, t.secret, t.access_key_id, t.bucket_id
       FROM temp_url_key t JOIN access_key k ON k.id = t.access_key_id AND k.user_id = t.user_id
-     WHERE t.tenant_id = %s AND (t.bucket_id IS NULL OR t.bucket_id = (
-           SELECT id FROM bucket WHERE name = %s))
+     WHERE same(t.tenant_id, %s) AND (t.bucket_id IS NULL OR t.bucket_id = (
+           SELECT id FROM bucket WHERE name = %s)) AND verified('temp_url_key', t)
 """
 
 

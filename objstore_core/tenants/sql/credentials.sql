@@ -12,7 +12,7 @@ BEGIN
     IF starts_with(credential, 'session:table:') THEN
         credential := coalesce(substring(credential FROM '^session:table:[^:]*:[^:]*:(.*)$'), '');
         RETURN QUERY SELECT k.revision, k.user_id, k.enabled, k.expires_at, NULL::text
-                     FROM access_key k WHERE k.id = credential;
+                     FROM access_key k WHERE same(k.id, credential) AND verified('access_key', k);
         own_id := split_part(credential, ':', 2);
     END IF;
     IF starts_with(credential, 'session:') THEN
@@ -27,13 +27,14 @@ BEGIN
     IF starts_with(credential, 'token:ssh-') THEN
         RETURN QUERY
         SELECT s.revision, acts_as, NOT s.revoked, s.expires_at, NULL::text
-        FROM ssh_key s WHERE s.id = substr(own_id, 5)::uuid AND s.user_id = acts_as;
+        FROM ssh_key s WHERE s.id = substr(own_id, 5)::uuid AND s.user_id = acts_as AND verified('ssh_key', s);
     ELSIF starts_with(credential, 'token:') THEN
         RETURN QUERY
         SELECT t.revision, acts_as, NOT t.revoked, t.expires_at, json_build_array(t.scopes, t.buckets)::text
         FROM api_token t
         WHERE t.id = own_id::uuid AND (t.user_id = acts_as OR t.role = 'operator'
-            AND NOT (SELECT u.suspended FROM account_user u WHERE u.id = t.user_id)) IS TRUE;
+            AND NOT (SELECT u.suspended FROM account_user u WHERE u.id = t.user_id)) IS TRUE
+          AND verified('api_token', t);
     ELSE
         -- Everything that matters of a log-in decides whether there is a row, so its revision is constant.
         RETURN QUERY

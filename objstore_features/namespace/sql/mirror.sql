@@ -37,7 +37,7 @@ BEGIN
         SELECT id FROM version WHERE same(bucket_id, the_bucket) AND same(key, the_key) AND is_latest AND NOT is_marker
         UNION ALL
         SELECT id FROM version WHERE same(bucket_id, the_bucket) AND same(key, the_key) AND is_latest AND is_marker))
-      AND (bucket_id = the_bucket AND key = the_key) IS TRUE
+      AND coalesce(bucket_id = the_bucket AND key = the_key, false)
     RETURNING NOT is_marker INTO was_object;
     UPDATE version SET is_latest = true, superseded_at = NULL WHERE same(id, newest.id);
     RETURN (NOT newest.is_marker)::integer - coalesce(was_object, false)::integer;

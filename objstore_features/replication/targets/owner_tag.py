@@ -1,4 +1,7 @@
-"""The owner record of a remote bucket. It is a bucket tag, so that it appears in no listing."""
+"""The owner record of a remote bucket. It is a bucket tag, so that it appears in no listing.
+
+Where tags are refused, a takeover puts it into an object, which fences the former owner.
+"""
 
 from __future__ import annotations
 
@@ -30,12 +33,13 @@ class ReplicaPlace(Place):
     def __init__(self, remote: Remote, bucket: str) -> None:
         super().__init__(f"the replica {remote.name}/{bucket}")
         self._remote, self._bucket = remote, bucket
+        self._refusal: Exception | None = None  # of the last attempt to read the tags
 
     def read(self) -> str:
         return self._exchange(None)
 
     def write(self, text: str, *, is_takeover: bool = False) -> None:
-        self._exchange(text)
+        self._exchange(text, is_takeover)
 
     def refuse_if_fenced_elsewhere(self, link: Link) -> None:
         """Raises `NotOwner` if another instance owns any replica of the link's tenant.
@@ -57,17 +61,43 @@ class ReplicaPlace(Place):
         if found := lost.filter(name__in=names).first():
             raise NotOwner(f"{found.reason} {instance.FIX}")
 
-    def _exchange(self, new: str | None) -> str:
+    def _exchange(self, new: str | None, is_takeover: bool = False) -> str:
         http, name = RemoteBucket(self._remote, self._bucket, 0), record_name()
         try:
-            tags = bridge.run(_get_tags(http))
-            if new is not None:
-                bridge.run(http.put_document("", _TAGGING, _document(tags | {name: new})))
-            return tags.get(name, "")
+            if new is None:
+                return bridge.run(self._read(http, name))
+            bridge.run(self._write(http, name, new, is_takeover))
+            return new
         except (Refused, NoSuchKey) as error:
             raise CannotRecord(f"Its bucket tags cannot be used. {error}") from error
         finally:
             bridge.run(http.close())
+
+    async def _read(self, http: RemoteBucket, name: str) -> str:
+        self._refusal = None
+        try:
+            if text := (await _get_tags(http)).get(name):
+                return text
+        except (Refused, NoSuchKey) as error:
+            self._refusal = error
+        with suppress(Refused, NoSuchKey):
+            _, content = await http.request("GET", f".{name}", {})
+            return content.decode(errors="replace")
+        if self._refusal:
+            raise self._refusal
+        return ""
+
+    async def _write(self, http: RemoteBucket, name: str, text: str, is_takeover: bool) -> None:
+        try:
+            if self._refusal:
+                raise self._refusal
+            await http.put_document("", _TAGGING, _document(await _get_tags(http) | {name: text}))
+        except (Refused, NoSuchKey):
+            if not is_takeover:
+                raise
+            await http.put_document(f".{name}", {}, text)
+            if await self._read(http, name) != text:
+                raise
 
 
 async def _get_tags(http: RemoteBucket) -> dict[str, str]:

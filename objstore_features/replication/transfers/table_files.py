@@ -21,7 +21,7 @@ from objstore_features.replication.transfers import backlog
 _QUEUE = """
     SELECT CASE WHEN select_version(l.id, v.id) THEN queue_transfer(l.id, 'put', v, true) END
       FROM version v, wanted_links(v, v.tags) w, replication_link l
-     WHERE v.id = ANY (%s) AND v.is_latest AND NOT v.is_marker
+     WHERE among(v.id, %s) AND v.is_latest AND NOT v.is_marker
        AND v.replication IS DISTINCT FROM 'REPLICA' AND l.id = w.link_id
        AND l.destination = ANY (%s) AND (w.rule ->> 'existing_objects')::boolean IS NOT TRUE
 """

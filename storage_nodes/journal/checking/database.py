@@ -163,6 +163,7 @@ class CheckedSnapshot:
             self.journal_problem = problem
         if self.journal_problem:
             derived.require_ledger(self.view)
+            derived.require_digests(self.view)
 
     def settle(self, writer: Connection) -> None:
         """After the rows have passed: record that, and bring the ledger into line with them."""

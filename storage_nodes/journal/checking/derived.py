@@ -10,8 +10,9 @@ from collections.abc import Iterator, Mapping
 
 from objstore_core.base.db.conninfo import Connection
 from objstore_core.base.db.damage import WrongAnswers
+from storage_nodes.journal.access_tables import SLOTTED
 from storage_nodes.journal.checking.findings import lost_rows
-from storage_nodes.journal.triggers import DIGESTED, SLOTTED
+from storage_nodes.journal.triggers import DIGESTED
 
 _WRONG_ACCOUNTS = """
 SELECT id, sum(extents)::bigint, sum(checksum)::bigint, max(generation) FROM (
@@ -38,12 +39,15 @@ SELECT bucket_id, sum(bytes)::bigint, sum(objects)::bigint, sum(versions)::bigin
 HAVING (sum(bytes), sum(objects), sum(versions)) <> (0, 0, 0)
    AND bucket_id IN (SELECT id FROM bucket)
 """
-# Digests that disagree with their rows, and those of rows that were deleted long ago.
-_WRONG_DIGESTS = """
+_DIGESTS = """
 SELECT known.kind, known.key, known.changed FROM row_digest known
   LEFT JOIN {table} r ON {join} WHERE known.kind = '{kind}'
-   AND CASE WHEN r.ctid IS NOT NULL THEN {differs}
-            ELSE known.digest <> '' OR known.changed < now() - interval '30 days' END
+   AND CASE WHEN r.ctid IS NOT NULL THEN {differs} ELSE {without_row} END
+"""
+_IS_NEEDLESS = "known.digest <> '' OR known.changed < now() - interval '30 days'"
+_LOST_SLOTS = """
+SELECT FROM row_slot s WHERE table_name = '{table}'
+   AND NOT EXISTS (SELECT FROM {table} r WHERE r.{key}::text = s.key)
 """
 _FORGET_DIGEST = "DELETE FROM row_digest WHERE (kind, key, changed) = (%s, %s, %s)"
 _WRONG_LATEST = """
@@ -70,6 +74,19 @@ def require_ledger(view: Connection) -> None:
         raise lost_rows("extent", "lacks rows whose deletion was not recorded")
 
 
+def require_digests(view: Connection) -> None:
+    """Without a journal to decide, a row that disagrees with its digest or slot counts as wrong."""
+    for kind, table in _kinds(view):
+        # The large tables do not record their deletes there.
+        is_lost = "false" if DIGESTED[table] else "known.digest <> ''"
+        if view.execute(f"{_digests(kind, table, is_lost)} LIMIT 1").rowcount:
+            raise lost_rows(table, "has rows that are outdated or missing")
+    for table in SLOTTED:
+        [(key,)] = view.execute("SELECT name FROM primary_key_of(%s::text::regclass)", [table])
+        if view.execute(_LOST_SLOTS.format(table=table, key=key)).rowcount:
+            raise lost_rows(table, "lacks rows whose deletion was not recorded")
+
+
 def require_unjournaled(view: Connection) -> None:
     """The journal says neither which version is current, nor which sessions were ended."""
     if view.execute("SELECT WHERE has_revived_session()").rowcount:
@@ -90,18 +107,29 @@ def correct_ledger(view: Connection, writer: Connection) -> None:
 
 def correct_digests(view: Connection, writer: Connection) -> None:
     """Forget the digests that are wrong or needless, unless they have changed meanwhile."""
-    for (kind,) in view.execute("SELECT DISTINCT kind FROM row_digest").fetchall():
-        table, differs = kind, f"known.digest <> digest_of('{kind}', r)"
-        if kind == "superseded":
-            table, differs = "version", "is_superseded_again(r, known.digest)"
-        is_large = bool(DIGESTED[table])
-        join = "r.id = known.key::uuid" if is_large else f"digest_key('{kind}', r) = known.key"
-        query = _WRONG_DIGESTS.format(table=table, join=join, kind=kind, differs=differs)
+    for kind, table in _kinds(view):
         with view.cursor(name="digests") as cursor:
-            cursor.execute(query)
+            cursor.execute(_digests(kind, table, _IS_NEEDLESS))
             while batch := cursor.fetchmany(1000):
                 writer.cursor().executemany(_FORGET_DIGEST, batch)
-    writer.execute("SELECT digest_documents()")
+    writer.execute("SELECT digest_restrictions()")
+
+
+def _kinds(view: Connection) -> list[tuple[str, str]]:
+    """The kinds of digest that exist, each with its table."""
+    kinds = view.execute("SELECT DISTINCT kind FROM row_digest")
+    return [(kind, "version" if kind == "superseded" else kind) for (kind,) in kinds]
+
+
+def _digests(kind: str, table: str, without_row: str) -> str:
+    """A query for the digests that differ from their row, or have none and meet the condition."""
+    differs = f"known.digest <> digest_of('{kind}', r)"
+    if kind == "superseded":
+        differs = "is_superseded_again(r, known.digest)"
+    join = "r.id = known.key::uuid" if DIGESTED[table] else f"digest_key('{kind}', r) = known.key"
+    return _DIGESTS.format(
+        table=table, join=join, kind=kind, differs=differs, without_row=without_row
+    )
 
 
 def correct_slots(writer: Connection) -> None:

@@ -2,11 +2,15 @@
 -- other pages, so that an outdated row is neither acted on nor journaled. An empty digest stands for a deleted row, and
 -- a missing one shows nothing. See docs/adr/0044-destroy-only-on-positive-evidence.md.
 
+-- The key of a row that restricts access begins with its owner, so that a missing row can be noticed.
 CREATE OR REPLACE FUNCTION digest_key(the_kind text, r anyelement) RETURNS text LANGUAGE plpgsql IMMUTABLE AS $$
 BEGIN
     CASE the_kind
         WHEN 'bucket_document' THEN RETURN r.bucket_id || ' ' || r.id;
-        WHEN 'iam_service_account' THEN RETURN r.key_id;
+        WHEN 'iam_service_account' THEN RETURN md5(r.key_id) || ' ';
+        WHEN 'iam_membership', 'second_factor' THEN RETURN r.user_id || ' ' || r.id;
+        WHEN 'iam_policy' THEN RETURN md5(r.tenant_id || lower(r.name)) || ' ' || r.id;
+        WHEN 'identity_mapping' THEN RETURN r.source_id || ' ' || r.id;
         ELSE RETURN r.id;
     END CASE;
 END
@@ -24,6 +28,10 @@ BEGIN
         WHEN 'second_factor' THEN RETURN md5((r.confirmed, md5(r.secret), r.recovery_digests)::text);
         WHEN 'identity_source' THEN RETURN md5((r.enabled, r.options)::text);
         WHEN 'identity_account' THEN RETURN md5((r.state, r.groups, r.claimed_policies)::text);
+        WHEN 'identity_mapping' THEN RETURN md5((r.subject, r.role, r.group_id)::text);
+        WHEN 'temp_url_key' THEN RETURN md5(r.secret);
+        WHEN 'iam_membership', 'auth_user_groups' THEN RETURN r.group_id;
+        WHEN 'auth_user_user_permissions', 'auth_group_permissions' THEN RETURN r.permission_id;
         ELSE RETURN r.revision;
     END CASE;
 END
@@ -110,19 +118,28 @@ BEGIN
 END
 $$;
 
--- Only documents need a digest before they change. A concurrent writer's own digest wins.
-CREATE OR REPLACE FUNCTION digest_documents() RETURNS void LANGUAGE sql AS $$
-    INSERT INTO row_digest
-    SELECT 'bucket_document', digest_key('bucket_document', d), d.revision FROM bucket_document d
-     WHERE NOT EXISTS (SELECT FROM row_digest known
-                        WHERE known.kind = 'bucket_document' AND known.key = digest_key('bucket_document', d))
-       FOR SHARE SKIP LOCKED
-        ON CONFLICT DO NOTHING
+-- Only these rows need a digest before they change. A concurrent writer's own digest wins.
+CREATE OR REPLACE FUNCTION digest_restrictions() RETURNS void LANGUAGE plpgsql
+SET enable_seqscan = off SET jit = off AS $$
+DECLARE
+    the_kind text;
+BEGIN
+    FOREACH the_kind IN ARRAY ARRAY[
+        'bucket_document', 'iam_service_account', 'iam_membership', 'second_factor', 'iam_policy', 'identity_mapping'
+    ] LOOP
+        EXECUTE format('
+            INSERT INTO row_digest SELECT %1$L, digest_key(%1$L, r), digest_of(%1$L, r) FROM %1$I r
+             WHERE NOT EXISTS (SELECT FROM row_digest known
+                                WHERE known.kind = %1$L AND known.key = digest_key(%1$L, r) OFFSET 0)
+               FOR SHARE SKIP LOCKED
+                ON CONFLICT DO NOTHING', the_kind);
+    END LOOP;
+END
 $$;
 
 -- Start again, after a recovery has written rows with the triggers off.
 CREATE OR REPLACE FUNCTION reset_digests() RETURNS void LANGUAGE sql AS $$
     DELETE FROM row_digest;
     SELECT record_slots(tgrelid::regclass::text, NULL) FROM pg_trigger WHERE tgname = 'guard_slot';
-    SELECT digest_documents();
+    SELECT digest_restrictions();
 $$;

@@ -52,6 +52,7 @@ $$ $create$, the_table, key.name, key.type);
             CREATE TRIGGER guard_slot AFTER INSERT OR UPDATE ON %1$I FOR EACH ROW EXECUTE FUNCTION guard_slot_%1$s();
             CREATE TRIGGER release_slot BEFORE DELETE ON %1$I FOR EACH ROW EXECUTE FUNCTION guard_slot_%1$s();
             CREATE TRIGGER release_slots AFTER TRUNCATE ON %1$I EXECUTE FUNCTION guard_slot_%1$s()', the_table);
+        PERFORM record_slots(the_table, 50000);  -- writers wait meanwhile, so the first check does the rest
     END IF;
 END
 $make$;

@@ -5,7 +5,8 @@ from contextlib import closing
 from hashlib import md5
 
 import pytest
-from django.db import InternalError
+from django.contrib.auth.models import User
+from django.db import InternalError, transaction
 
 from objects.maintenance.indexes import EXPIRING
 from objects.models import Extent, Version
@@ -88,3 +89,27 @@ def test_an_ended_session_does_not_become_the_next_one(database):
 
     with pytest.raises(InternalError, match="django_session is outdated or missing"):
         statements.changed(insert, "new")
+
+
+def test_the_orm_does_not_follow_the_entry_of_a_write_that_was_rolled_back(database):
+    statements.changed("TRUNCATE auth_user CASCADE; SET enable_seqscan = off")
+    with transaction.atomic():
+        User.objects.create(username="abandoned")
+        transaction.set_rollback(True)
+    lose_pages("auth_user")
+    User.objects.create(username="operator")
+
+    assert statements.rows("SELECT email FROM auth_user WHERE username = 'abandoned'")
+    assert not list(User.objects.filter(username="abandoned"))
+    assert not list(User.objects.filter(username__in=["abandoned", "absent"]))
+
+
+def test_an_upgrade_records_the_slots_of_existing_rows(database):
+    statements.changed("DROP FUNCTION guard_slot_auth_user CASCADE")
+    login = User.objects.create(username="existing")
+
+    statements.rows("SELECT guard_slots('auth_user')")
+
+    assert (
+        statements.one("SELECT key FROM row_slot WHERE table_name = 'auth_user'") == f"{login.id}"
+    )

@@ -11,6 +11,7 @@ from django.db.models import F
 from objstore_core.base import clock
 from objstore_core.base.errors import BackupError, NotOwner
 from objstore_core.django_helpers import statements
+from objstore_core.jobs import instance
 from objstore_core.jobs.models import Job, OutsidePlace, StoreInstance
 from objstore_core.jobs.step import NotYet
 from objstore_features.replication.formats.manifest import HISTORY_HEADER
@@ -312,10 +313,32 @@ def test_a_bucket_tag_fences_the_former_owner_of_a_replica(api, s3, front):
     assert tag in s3.get_bucket_tagging(Bucket=pair.target)["TagSet"]
 
 
+@pytest.mark.parametrize("denied", ["s3:*BucketTagging", "s3:PutBucketTagging"])
+def test_an_object_fences_the_former_owner_where_tags_are_refused(api, s3, front, denied):
+    pair = Pair(api, s3, front, {"Effect": "Deny", "Action": denied, "Resource": "*"})
+    version = pair.put("key")
+    run(pair.source)
+    assert versions(pair.target).count() == 1
+    assert len(run_json("cluster", "take-ownership")["fenced"]) == 1
+    StoreInstance.objects.all().delete()
+    statements.changed("DELETE FROM database_history")
+    OutsidePlace.objects.update(state="unrecorded")
+    s3.delete_object(**version)
+
+    with pytest.raises(NotOwner):
+        run(pair.source)
+
+    assert versions(pair.target).filter(key="key").exists()
+
+
 def test_a_replica_without_tags_follows_the_fence_at_its_tenants_other_replica(api, s3, front):
     pair = Pair(api, s3, front, {"Effect": "Deny", "Action": "s3:*BucketTagging", "Resource": "*"})
     remote, other = pair.link.remote.name, api.new_bucket("Enabled")
-    OutsidePlace.objects.create(name=f"the replica {remote}/{other}", state="foreign")
+    OutsidePlace.objects.create(
+        name=f"the replica {remote}/{other}",
+        state="foreign",
+        generation=instance.current().generation,
+    )
     version = pair.put("key")
     run(pair.source)
     link(api, api.new_bucket("Enabled"), (f"arn:objstore:s3:{remote}::{other}", DELETES))

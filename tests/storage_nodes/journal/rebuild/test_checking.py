@@ -211,12 +211,21 @@ def test_outdated_digests_are_forgotten_and_right_ones_are_kept(source, space):
     assert kinds & {"access_key", "segment", "bucket"} == {"access_key", "segment"}
 
 
-def test_a_cached_key_is_checked_again(source, monkeypatch):
-    monkeypatch.setattr("objects.metadata.lookup.CACHE_S", 0)
-    space = source.bucket("")
-    source.do(space, "put", "key", b"data")
-    with lost_writes("access_key"):
-        statements.changed("UPDATE access_key SET enabled = false")
+@pytest.mark.parametrize(
+    ("table", "change"),
+    [
+        ("access_key", "DELETE FROM access_key"),
+        ("version", "UPDATE version SET lock_hold = true"),
+        ("django_session", "INSERT INTO django_session VALUES ('key', '', now())"),
+    ],
+)
+def test_without_the_journal_a_digest_or_slot_is_evidence(source, space, table, change):
+    with lost_writes(table):
+        statements.changed(change)
+    for copy in copies_of(source, source.journal()[-1]):
+        copy[200] ^= 1
 
-    with pytest.raises(DataCorrupted):
-        source.do(space, "get", "key")
+    with pytest.raises(NotYet, match=table):
+        take_snapshot()
+    with pytest.raises(WrongAnswers, match=table):
+        scrub()

@@ -3,6 +3,7 @@
 from __future__ import annotations
 
 import asyncio
+from unittest.mock import Mock
 
 import pytest
 
@@ -10,13 +11,16 @@ from objstore_core.base import config as configuration
 from objstore_core.base import failpoints
 from objstore_core.base.errors import FailpointRaised
 from objstore_core.jobs.step import NotYet
+from storage_nodes.cluster.balance import Move
 from storage_nodes.formats.shard_file import HEADER_SIZE
 from storage_nodes.formats.shard_name import ShardName
 from storage_nodes.maintenance import layouts, rebuild
+from storage_nodes.models import Segment
 from tests.support.coded import coded, payload_of
 from tests.support.drives import SealedPack, big, forget, located
-from tests.support.work import perform
+from tests.support.work import Claim, perform
 from workers.handlers.integrity import repair
+from workers.handlers.placement.moves import move_shard
 from workers.handlers.segments import collect, encode
 
 pytestmark = pytest.mark.usefixtures("journaled")
@@ -140,6 +144,21 @@ def test_a_copy_removed_is_put_back_with_every_record_but_one_that_verifies_nowh
     forget(gone)
     perform(encode.encode, pack.id)
     assert {v: payload_of(drives, v) for v in rest} == {v: pack.payloads[v] for v in rest}
+
+
+def test_an_incomplete_copy_is_recorded_before_it_is_written(drives, monkeypatch):
+    pack = big(drives)
+    row = layouts.segment(pack.id)
+    spoil_in(drives, row, next(iter(pack.payloads)), 0, 1)
+    drives.remove(row.drives[2])
+    monkeypatch.setattr(rebuild, "restore_copy", Mock(side_effect=RuntimeError("killed")))
+    spare = min(drives.stores.keys() - set(row.drives))
+
+    assert not move_shard(row, Move(2, spare, "rebalance"), drives, Claim())
+    with pytest.raises(RuntimeError, match="killed"):
+        perform(repair.repair, pack.id)
+
+    assert Segment.objects.get(id=pack.id).filled_at
 
 
 def test_a_copy_that_may_come_back_is_waited_for_while_it_alone_may_have_a_record(drives):
