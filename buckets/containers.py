@@ -16,6 +16,7 @@ from buckets.configuration.container import MAX_NAME_BYTES, Grantees, check_meta
 from buckets.models import AccountMetadata, TempUrlKey
 from objstore_core.base.errors import InvalidArgument
 from objstore_core.base.names import is_bucket_name, random_hex
+from objstore_core.django_helpers import statements
 from objstore_core.django_helpers.sealed_columns import sealed_column
 from objstore_core.tenants.models import AccessKey, AccountUser, Tenant
 from objstore_core.tenants.principal import Caller
@@ -100,7 +101,8 @@ def change_keys(
     """Set or remove the temporary URL keys among the changes. Their URLs will act as `caller`."""
     for name in changes.keys() & TEMP_URL_KEYS.keys():
         place = {"tenant_id": tenant_id, "bucket_id": bucket_id, "slot": TEMP_URL_KEYS[name]}
-        TempUrlKey.objects.filter(**place).delete()
+        if not TempUrlKey.objects.filter(**place).delete()[0]:
+            statements.rows("SELECT verify_temp_url_keys(%s)", tenant_id)
         if changes[name]:
             row = TempUrlKey(**place, access_key_id=caller.key_id, user_id=caller.user_id)
             row.secret = seal_key(row.id, changes[name].encode("latin-1"))

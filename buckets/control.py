@@ -291,6 +291,8 @@ def delete_document(bucket_id: UUID, kind: str, *, actor: str = "") -> None:
         if (namespace := directory.joined()) is not None:
             namespace.document_changing(bucket, kind)
         number, _ = BucketDocument.objects.filter(bucket=bucket, kind=kind).delete()
+        if not number:  # a rebuild would bring back one that a lost page hides
+            statements.rows("SELECT refuse_outdated('bucket', bucket_is_outdated(%s))", bucket_id)
         lifts_default = kind == PublicAccessBlock.KIND and bucket.legacy_acls
         if lifts_default:
             bucket.legacy_acls = False

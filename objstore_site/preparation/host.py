@@ -23,7 +23,7 @@ from storage_nodes.cluster import holds
 from storage_nodes.journal.rebuild.directories import open_all
 from storage_nodes.models import Drive
 from storage_nodes.node import added_drives, spare_identity
-from storage_nodes.ownership.drives import recognize
+from storage_nodes.ownership.drives import follow_migrations, recognize
 from storage_nodes.volumes.mounts import Position
 
 _NEWER_KEYS = notices.Notice(
@@ -88,7 +88,7 @@ def release_jobs(config: Config) -> None:
 
 def recognize_drives(drives: Sequence[Path]) -> None:
     """Record these responsive drives, and whether they are copies."""
-    recognize({uuid: path for path in drives if (uuid := location.drive_of(path))})
+    recognize(location.by_uuid(drives))
 
 
 def save(config: Config, certificates: str) -> None:
@@ -96,6 +96,7 @@ def save(config: Config, certificates: str) -> None:
     if holds.current().ahead:
         return
     home, drives = Home(config.home), present_drives(config)
+    follow_migrations(location.by_uuid(drives))
     recognize_drives(drives)
     _keep_spare_identities(drives)
     last = location.newest([home.path, *drives])

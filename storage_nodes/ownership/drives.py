@@ -65,6 +65,17 @@ def recognize(paths: Mapping[str, Path]) -> None:
         StoreInstance.objects.update(drives=row.drives | present)
 
 
+def follow_migrations(paths: Mapping[str, Path]) -> None:
+    """Record the disks that these drives have got while the store ran, as through `pvmove`."""
+    for drive, path in paths.items():
+        found = _anchors(path)
+        files = {name: fingerprints.without_devices(one) for name, one in found.items()}
+        known = instance.current().drives.get(drive, {})
+        if _differ(found, known) and not _differ(files, known):
+            with transaction.atomic():
+                StoreInstance.objects.update(drives=instance.locked().drives | {drive: found})
+
+
 def _anchors(drive: Path) -> Anchors:
     with suppress(OSError):
         if drive.joinpath(IDENTITY).stat().st_uid == os.geteuid():

@@ -16,7 +16,9 @@ Fingerprint = dict[str, str]
 
 _AT_FDCWD, _STATX_BTIME, _BTIME_OFFSET = -100, 0x800, 80
 _LOCAL = {"ext2", "ext3", "ext4", "xfs", "btrfs", "zfs", "bcachefs", "f2fs", "tmpfs"}
-_DISK_IDS = ("wwid", "serial", "device/wwid", "device/serial")
+_OF_FILES = {"kind", "birth", "inode", "file_system"}
+# Other kinds of WWID may only say in which slot a virtual disk is, or depend on the kernel.
+_UNIQUE_WWIDS = ("naa.", "eui.", "uuid.")
 # These keep a virtual machine's UUID in its configuration.
 _HYPERVISORS = ("QEMU", "VMware")
 
@@ -49,16 +51,18 @@ def of_devices(mount: mounts.Mount) -> Fingerprint:
     """What tells a file system from its block-level snapshot or clone."""
     stack, dmi = block_devices.stack_of(mount), block_devices.SYSFS / "class/dmi/id"
     volumes = [one for one in _attributes(stack, "dm/uuid") if one.startswith("LVM-")]
+    wwids = _attributes(stack, "wwid", "device/wwid")
     images = (birth_ns(Path(one)) for one in _attributes(stack, "loop/backing_file"))
     found = {
         # A snapshot shares its lower layers with the origin, and their ids have a suffix.
         "logical_volume": [one for one in volumes if one.count("-") == 1],
         "image": [str(birth) for birth in images if birth],
-        # A T10 name may only say in which slot a virtual disk is.
-        "disks": [one for one in _attributes(stack, *_DISK_IDS) if not one.startswith("t10.")],
+        "wwids": [one for one in wwids if one.startswith(_UNIQUE_WWIDS)],
+        "serials": _attributes(stack, "serial", "device/serial"),
     }
     is_virtual = any(one.startswith(_HYPERVISORS) for one in _attributes([dmi], "sys_vendor"))
-    if is_virtual and not found["disks"] and any(one.name[:2] in ("sd", "vd") for one in stack):
+    has_id = found["wwids"] or found["serials"]
+    if is_virtual and not has_id and any(one.name[:2] in ("sd", "vd") for one in stack):
         found["machine"] = _attributes([dmi], "product_uuid")
     return {name: "\n".join(sorted(values)) for name, values in found.items() if values}
 
@@ -67,6 +71,11 @@ def match(one: Fingerprint, other: Fingerprint) -> bool:
     """Whether they agree in all that both know. An array needs only one of its former disks."""
     shared = one.keys() & other.keys()
     return all({*one[name].split("\n")} & {*other[name].split("\n")} for name in shared)
+
+
+def without_devices(one: Fingerprint) -> Fingerprint:
+    """What stays when a mounted file system is migrated to other disks."""
+    return {name: one[name] for name in one.keys() & _OF_FILES}
 
 
 def _attributes(directories: list[Path], *names: str) -> list[str]:

@@ -96,6 +96,7 @@ class Model:
                 self.s3.delete_object(Bucket="plain", Key=name[1])
                 if name not in unreadable:
                     self._undecided.remove(name[1])
+        return len(self.versions.keys() - self._filled.keys())
 
     def check(self):
         """Returns the error of each unreadable version. Anything else that is wrong fails."""

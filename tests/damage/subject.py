@@ -109,7 +109,7 @@ class Subject:
         if cell.is_running:
             if is_in_table:
                 self._evict()
-                self.model.use_while_damaged()
+                print(f"{self.model.use_while_damaged()} writes succeeded during the damage")
             self.run_jobs("collect", "compact", "erase", "scrub_metadata", must_finish=False)
             self.store.stop()
         self.start()

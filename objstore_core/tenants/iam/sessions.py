@@ -21,6 +21,7 @@ from objstore_core.base.errors import (
     NoSuchEntity,
     ValidationError,
 )
+from objstore_core.django_helpers import statements
 from objstore_core.django_helpers.sealed_columns import sealed_column
 from objstore_core.tenants import audit
 from objstore_core.tenants.callers import load_caller
@@ -352,6 +353,8 @@ def _issue(actor: str, session: IamSession, duration_s: int, limit: datetime | N
     wanted = session.created + timedelta(seconds=duration_s)
     session.expires_at = min(wanted, limit or wanted)
     session.save(force_insert=True)
+    # This fails if the role or provider that allowed the session came from an outdated page.
+    statements.rows("SELECT FROM session_credential(%s)", session.id)
     audit.record(
         actor,
         "session.create",

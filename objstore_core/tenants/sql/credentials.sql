@@ -34,13 +34,13 @@ BEGIN
         FROM api_token t
         WHERE t.id = own_id::uuid AND (t.user_id = acts_as OR t.role = 'operator'
             AND NOT (SELECT u.suspended FROM account_user u WHERE u.id = t.user_id)) IS TRUE
-          AND verified('api_token', t);
+          AND verified('api_token', t) AND (t.user_id = acts_as OR verify_user(t.user_id));
     ELSE
         -- Everything that matters of a log-in decides whether there is a row, so its revision is constant.
         RETURN QUERY
         SELECT 0::bigint, acts_as, true, NULL::timestamptz, NULL::text
         FROM auth_user l
-        WHERE l.id = own_id::integer AND l.is_active AND coalesce((
+        WHERE l.id = own_id::integer AND l.is_active AND verify_login(l.id, NULL) AND coalesce((
             SELECT a.user_id = acts_as OR (l.is_superuser OR a.role = 'operator')
                    AND NOT (SELECT u.suspended FROM account_user u WHERE u.id = a.user_id)
             FROM console_account a WHERE a.login_id = l.id), l.is_superuser);

@@ -5,21 +5,36 @@ Where tags are refused, a takeover puts it into an object, which fences the form
 
 from __future__ import annotations
 
+import re
+from collections.abc import Mapping
 from contextlib import suppress
 from html import escape
+from typing import Any
 from xml.etree import ElementTree
 
 from objstore_core.base.errors import NoSuchKey, NotOwner
 from objstore_core.base.io import bridge
 from objstore_core.jobs import instance
 from objstore_core.jobs.models import OutsidePlace
-from objstore_features.replication.errors import Refused
+from objstore_features.replication.errors import Refused, Unavailable
 from objstore_features.replication.models import Link, Remote
 from objstore_features.replication.targets.http import RemoteBucket
 from storage_nodes.ownership.places import CannotRecord, Place
 from storage_nodes.ownership.record import record_name
 
 _TAGGING = {"tagging": ""}
+
+
+class _StrictBucket(RemoteBucket):
+    """A server's internal error does not show that it keeps no record."""
+
+    async def request(self, *arguments: Any, **options: Any) -> tuple[Mapping[str, str], bytes]:
+        try:
+            return await super().request(*arguments, **options)
+        except Refused as error:
+            if re.match(r"The remote answered 5(?!01)", str(error)):
+                raise Unavailable(str(error)) from error
+            raise
 
 
 class ReplicaPlace(Place):
@@ -62,7 +77,7 @@ class ReplicaPlace(Place):
             raise NotOwner(f"{found.reason} {instance.FIX}")
 
     def _exchange(self, new: str | None, is_takeover: bool = False) -> str:
-        http, name = RemoteBucket(self._remote, self._bucket, 0), record_name()
+        http, name = _StrictBucket(self._remote, self._bucket, 0), record_name()
         try:
             if new is None:
                 return bridge.run(self._read(http, name))

@@ -12,7 +12,10 @@ from objstore_core.jobs.models import OutsidePlace
 from objstore_features.activity import daily
 from objstore_features.backup import archiver
 from objstore_features.backup.models import BackupState
+from objstore_site.home import location
+from objstore_site.home.drives import present_drives
 from objstore_site.preparation import new_copy
+from storage_nodes.ownership.drives import follow_migrations
 from workers.handlers.journaling.journal_flush import flush, update_marks
 
 
@@ -23,6 +26,8 @@ class Command(StoreCommand):
     def handle(self, *args: Any, **options: Any) -> None:
         while daily.journal_counts() == daily.BATCH:
             continue
+        if (config().home / location.FILE).exists():
+            follow_migrations(location.by_uuid(present_drives(config())))
         if why := flush():
             raise CommandError(f"The journal cannot be flushed. {why}")
         self.stdout.write("The journal is up to date.")

@@ -45,6 +45,8 @@ SELECT known.kind, known.key, known.changed FROM row_digest known
    AND CASE WHEN r.ctid IS NOT NULL THEN {differs} ELSE {without_row} END
 """
 _IS_NEEDLESS = "known.digest <> '' OR known.changed < now() - interval '30 days'"
+# A digest that is older than its row is itself outdated, as when a deleted replica is sent again.
+_IS_NOT_OLDER = "coalesce(age(known.xmin) <= age(r.xmin), true)"
 _LOST_SLOTS = """
 SELECT FROM row_slot s WHERE table_name = '{table}'
    AND NOT EXISTS (SELECT FROM {table} r WHERE r.{key}::text = s.key)
@@ -79,7 +81,7 @@ def require_digests(view: Connection) -> None:
     for kind, table in _kinds(view):
         # The large tables do not record their deletes there.
         is_lost = "false" if DIGESTED[table] else "known.digest <> ''"
-        if view.execute(f"{_digests(kind, table, is_lost)} LIMIT 1").rowcount:
+        if view.execute(f"{_digests(kind, table, is_lost)} AND {_IS_NOT_OLDER} LIMIT 1").rowcount:
             raise lost_rows(table, "has rows that are outdated or missing")
     for table in SLOTTED:
         [(key,)] = view.execute("SELECT name FROM primary_key_of(%s::text::regclass)", [table])

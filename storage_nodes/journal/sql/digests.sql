@@ -11,6 +11,7 @@ BEGIN
         WHEN 'iam_membership', 'second_factor' THEN RETURN r.user_id || ' ' || r.id;
         WHEN 'iam_policy' THEN RETURN md5(r.tenant_id || lower(r.name)) || ' ' || r.id;
         WHEN 'identity_mapping' THEN RETURN r.source_id || ' ' || r.id;
+        WHEN 'temp_url_key' THEN RETURN r.tenant_id || ' ' || r.id;
         ELSE RETURN r.id;
     END CASE;
 END
@@ -125,7 +126,8 @@ DECLARE
     the_kind text;
 BEGIN
     FOREACH the_kind IN ARRAY ARRAY[
-        'bucket_document', 'iam_service_account', 'iam_membership', 'second_factor', 'iam_policy', 'identity_mapping'
+        'bucket_document', 'iam_service_account', 'iam_membership', 'second_factor', 'iam_policy', 'identity_mapping',
+        'temp_url_key'
     ] LOOP
         EXECUTE format('
             INSERT INTO row_digest SELECT %1$L, digest_key(%1$L, r), digest_of(%1$L, r) FROM %1$I r

@@ -73,3 +73,8 @@ BEGIN
     RETURN true;
 END
 $$;
+
+CREATE OR REPLACE FUNCTION verify_temp_url_keys(the_tenant uuid) RETURNS boolean LANGUAGE sql STABLE AS $$
+    SELECT verify_count('temp_url_key', the_tenant::text, count(*)) FROM temp_url_key t
+     WHERE same(tenant_id, the_tenant) AND t.ctid IS NOT NULL
+$$;

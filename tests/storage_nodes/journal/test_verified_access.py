@@ -8,6 +8,7 @@ from django.contrib.auth.models import User
 from django.db import InternalError
 from django.test import Client
 
+from buckets import containers
 from objstore_core.django_helpers import statements
 from objstore_core.tenants import tokens
 from objstore_core.tenants.callers import load_caller
@@ -110,3 +111,12 @@ def test_a_browser_does_not_get_back_in(house, table, change):
         change(login)
 
     assert browser.get("/api/v1/tenants").status_code == 500
+
+
+def test_the_removal_of_a_hidden_key_for_temporary_urls_does_not_succeed(key):
+    name, caller = next(iter(containers.TEMP_URL_KEYS)), load_caller(key.id)
+    with lost_writes("temp_url_key"):
+        containers.change_keys(caller.tenant_id, None, {name: "secret"}, caller)
+
+    with pytest.raises(InternalError, match="temp_url_key"):
+        containers.change_keys(caller.tenant_id, None, {name: ""}, caller)

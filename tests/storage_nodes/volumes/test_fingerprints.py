@@ -15,6 +15,7 @@ MACHINE = "../class/dmi/id/product_uuid"
     [
         ({}, "device/wwid", "naa.5000", False),
         ({}, "serial", "", False),
+        ({"device/serial": "controller"}, "wwid", "eui.", False),
         (
             {"slaves/dm-1/dm/uuid": "LVM-pool-tpool", "slaves/sdb/wwid": "a"},
             "dm/uuid",

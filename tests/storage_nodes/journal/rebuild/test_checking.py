@@ -222,6 +222,7 @@ def test_outdated_digests_are_forgotten_and_right_ones_are_kept(source, space):
 def test_without_the_journal_a_digest_or_slot_is_evidence(source, space, table, change):
     with lost_writes(table):
         statements.changed(change)
+    silently("UPDATE row_digest SET digest = digest")  # the rows of an older page are older
     for copy in copies_of(source, source.journal()[-1]):
         copy[200] ^= 1
 
@@ -229,3 +230,12 @@ def test_without_the_journal_a_digest_or_slot_is_evidence(source, space, table, 
         take_snapshot()
     with pytest.raises(WrongAnswers, match=table):
         scrub()
+
+
+def test_without_the_journal_a_digest_that_is_older_than_its_row_is_no_evidence(source, space):
+    with lost_writes("version"):
+        statements.rows("SELECT record_digest('version', id::text, 'former') FROM version")
+    for copy in copies_of(source, source.journal()[-1]):
+        copy[200] ^= 1
+
+    assert scrub().journal_problem

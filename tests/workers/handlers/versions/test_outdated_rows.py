@@ -106,3 +106,11 @@ def test_a_version_that_is_undeleted_and_overwritten_at_once_is_not_outdated(buc
     bucket.versions.filter(id=first.id).update(superseded_at=first.superseded_at)
 
     assert not statements.one("SELECT versions_are_outdated(%s)", [first.id])
+
+
+def test_the_deletion_of_a_hidden_document_does_not_succeed(bucket):
+    with lost_writes("bucket_document"):
+        control.configure(bucket.id, rules(expiration_days=200))
+
+    with pytest.raises(InternalError, match="outdated"):
+        control.delete_document(bucket.id, "lifecycle")
