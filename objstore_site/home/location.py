@@ -116,8 +116,3 @@ def formatted(paths: Iterable[Path], node_key_file: Path | None = None) -> list[
     if own := node_key_file and cluster_of(node_key_file):
         return [path for path in paths if cluster_of(path / IDENTITY) == own]
     return [path for path in paths if os.path.exists(path / IDENTITY) or drive_of(path)]
-
-
-def by_uuid(paths: Iterable[Path]) -> dict[str, Path]:
-    """The drives among these responsive paths."""
-    return {uuid: path for path in paths if (uuid := drive_of(path))}

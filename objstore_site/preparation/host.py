@@ -17,13 +17,13 @@ from objstore_site.home import location, membership, record
 from objstore_site.home.directory import Home
 from objstore_site.home.drives import all_drives, present_drives
 from objstore_site.keys import evidence, on_drives, resealing
+from objstore_site.preparation.recognition import recognize_drives
 from objstore_site.recovery import comparison
 from objstore_site.startup.facts import Comparison
 from storage_nodes.cluster import holds
 from storage_nodes.journal.rebuild.directories import open_all
 from storage_nodes.models import Drive
 from storage_nodes.node import added_drives, spare_identity
-from storage_nodes.ownership.drives import follow_migrations, recognize
 from storage_nodes.volumes.mounts import Position
 
 _NEWER_KEYS = notices.Notice(
@@ -86,17 +86,11 @@ def release_jobs(config: Config) -> None:
         Job.objects.filter(state="leased").update(lease_until=Now())
 
 
-def recognize_drives(drives: Sequence[Path]) -> None:
-    """Record these responsive drives, and whether they are copies."""
-    recognize(location.by_uuid(drives))
-
-
 def save(config: Config, certificates: str) -> None:
     """Leave the keys and the store's location on the drives, unless these have newer ones."""
     if holds.current().ahead:
         return
     home, drives = Home(config.home), present_drives(config)
-    follow_migrations(location.by_uuid(drives))
     recognize_drives(drives)
     _keep_spare_identities(drives)
     last = location.newest([home.path, *drives])

@@ -26,10 +26,10 @@ from objstore_site.hosts.durability import describe_durability
 from objstore_site.preparation import (
     disks,
     first_credentials,
-    host,
     minio_brokers,
     minio_webhooks,
     new_copy,
+    recognition,
 )
 from objstore_site.preparation.first_credentials import ACTOR
 from objstore_site.preparation.nodes import register_nodes
@@ -62,9 +62,9 @@ class Provisioning:
         if with_nodes:
             Home(current.home).run.mkdir(mode=0o711, parents=True, exist_ok=True)
             # Before the registration hides when they last ran, and after it for the new ones.
-            host.recognize_drives(present_drives(current, paths))
+            recognition.recognize_drives(present_drives(current, paths))
             self._devices = register_nodes(current, self._address, paths, actor=ACTOR)
-            host.recognize_drives(present_drives(current, paths))
+            recognition.recognize_drives(present_drives(current, paths))
 
     def provision(self) -> None:
         """Apply the settings that the database keeps, and create the first credentials."""

@@ -39,12 +39,13 @@ _SUSPECTS = "suspects"
 Anchors = dict[str, Fingerprint]
 
 
-def recognize(paths: Mapping[str, Path]) -> None:
+def recognize(paths: Mapping[str, Path], run: str = "") -> None:
     """Record this host's responsive drives, by UUID. If most are copies, so is the store.
 
-    That verdict is withdrawn if as many unchanged drives appear later.
+    That verdict is withdrawn if as many unchanged drives appear later. `run` identifies the
+    present run of the store, during which a drive may be migrated to other disks, as by `pvmove`.
     """
-    present = {drive: found for drive, path in paths.items() if (found := _anchors(path))}
+    present = {drive: found for drive, path in paths.items() if (found := _anchors(path, run))}
     if not present:
         return
     with transaction.atomic():
@@ -65,18 +66,7 @@ def recognize(paths: Mapping[str, Path]) -> None:
         StoreInstance.objects.update(drives=row.drives | present)
 
 
-def follow_migrations(paths: Mapping[str, Path]) -> None:
-    """Record the disks that these drives have got while the store ran, as through `pvmove`."""
-    for drive, path in paths.items():
-        found = _anchors(path)
-        files = {name: fingerprints.without_devices(one) for name, one in found.items()}
-        known = instance.current().drives.get(drive, {})
-        if _differ(found, known) and not _differ(files, known):
-            with transaction.atomic():
-                StoreInstance.objects.update(drives=instance.locked().drives | {drive: found})
-
-
-def _anchors(drive: Path) -> Anchors:
+def _anchors(drive: Path, run: str) -> Anchors:
     with suppress(OSError):
         if drive.joinpath(IDENTITY).stat().st_uid == os.geteuid():
             (drive / JOURNAL).mkdir(0o700)  # a new drive has none yet
@@ -84,6 +74,8 @@ def _anchors(drive: Path) -> Anchors:
     for name in _ANCHORS:
         with suppress(OSError):
             found[name] = fingerprints.of(drive / name)
+    if run and IDENTITY in found:
+        found[f"run {run}"] = fingerprints.without_devices(found[IDENTITY])
     return found
 
 

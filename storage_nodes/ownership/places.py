@@ -103,8 +103,6 @@ class Place(ABC):
             is_settled = is_takeover or self._follow(row, phase, is_changing)
         except CannotRecord as error:
             self.has_record = False
-            if not self.is_trusted:  # each attempt to take a replica over may leave a version there
-                row.generation = generation
             _save(row, State.UNRECORDED, f"No owner record can be kept at {self.name}. {error}")
             return True
         if is_takeover or row.state != State.OWNED:

@@ -49,6 +49,7 @@ class ReplicaPlace(Place):
         super().__init__(f"the replica {remote.name}/{bucket}")
         self._remote, self._bucket = remote, bucket
         self._refusal: Exception | None = None  # of the last attempt to read the tags
+        self._reads_object = False  # whether an object would count as the record
 
     def read(self) -> str:
         return self._exchange(None)
@@ -89,14 +90,18 @@ class ReplicaPlace(Place):
             bridge.run(http.close())
 
     async def _read(self, http: RemoteBucket, name: str) -> str:
-        self._refusal = None
+        self._refusal, self._reads_object = None, False
         try:
             if text := (await _get_tags(http)).get(name):
                 return text
         except (Refused, NoSuchKey) as error:
             self._refusal = error
-        with suppress(Refused, NoSuchKey):
+        try:
             _, content = await http.request("GET", f".{name}", {})
+        except (Refused, NoSuchKey) as error:
+            self._reads_object = isinstance(error, NoSuchKey)
+        else:
+            self._reads_object = True
             return content.decode(errors="replace")
         if self._refusal:
             raise self._refusal
@@ -108,7 +113,7 @@ class ReplicaPlace(Place):
                 raise self._refusal
             await http.put_document("", _TAGGING, _document(await _get_tags(http) | {name: text}))
         except (Refused, NoSuchKey):
-            if not is_takeover:
+            if not (is_takeover and self._reads_object):
                 raise
             await http.put_document(f".{name}", {}, text)
             if await self._read(http, name) != text:

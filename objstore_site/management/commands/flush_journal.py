@@ -1,9 +1,11 @@
 """`manage.py flush_journal`: the last step of a clean stop, before the nodes end."""
 
+from contextlib import suppress
 from importlib import import_module
 from typing import Any
 
 from django.core.management.base import CommandError
+from django.db import DatabaseError
 
 from objstore_core.base.config import config
 from objstore_core.base.errors import StoreError
@@ -15,7 +17,7 @@ from objstore_features.backup.models import BackupState
 from objstore_site.home import location
 from objstore_site.home.drives import present_drives
 from objstore_site.preparation import new_copy
-from storage_nodes.ownership.drives import follow_migrations
+from objstore_site.preparation.recognition import recognize_drives
 from workers.handlers.journaling.journal_flush import flush, update_marks
 
 
@@ -27,7 +29,8 @@ class Command(StoreCommand):
         while daily.journal_counts() == daily.BATCH:
             continue
         if (config().home / location.FILE).exists():
-            follow_migrations(location.by_uuid(present_drives(config())))
+            with suppress(DatabaseError, OSError, StoreError):  # the flush matters more
+                recognize_drives(present_drives(config()))
         if why := flush():
             raise CommandError(f"The journal cannot be flushed. {why}")
         self.stdout.write("The journal is up to date.")

@@ -81,7 +81,9 @@ def require_digests(view: Connection) -> None:
     for kind, table in _kinds(view):
         # The large tables do not record their deletes there.
         is_lost = "false" if DIGESTED[table] else "known.digest <> ''"
-        if view.execute(f"{_digests(kind, table, is_lost)} AND {_IS_NOT_OLDER} LIMIT 1").rowcount:
+        # Nor do they verify every update, so a newer row shows nothing.
+        counts = "true" if DIGESTED.get(kind) else _IS_NOT_OLDER
+        if view.execute(f"{_digests(kind, table, is_lost)} AND {counts} LIMIT 1").rowcount:
             raise lost_rows(table, "has rows that are outdated or missing")
     for table in SLOTTED:
         [(key,)] = view.execute("SELECT name FROM primary_key_of(%s::text::regclass)", [table])

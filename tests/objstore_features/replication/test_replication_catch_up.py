@@ -331,6 +331,16 @@ def test_an_object_fences_the_former_owner_where_tags_are_refused(api, s3, front
     assert versions(pair.target).filter(key="key").exists()
 
 
+def test_a_takeover_does_not_keep_writing_an_object_that_it_cannot_read(api, s3, front):
+    denied = ["s3:*BucketTagging", "s3:GetObject"]
+    pair = Pair(api, s3, front, {"Effect": "Deny", "Action": denied, "Resource": "*"})
+
+    for _ in range(3):
+        assert run_json("cluster", "take-ownership")["unfenced"]
+
+    assert versions(pair.target).count() <= 1
+
+
 def test_a_replica_without_tags_follows_the_fence_at_its_tenants_other_replica(api, s3, front):
     pair = Pair(api, s3, front, {"Effect": "Deny", "Action": "s3:*BucketTagging", "Resource": "*"})
     remote, other = pair.link.remote.name, api.new_bucket("Enabled")

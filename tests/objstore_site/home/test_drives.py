@@ -22,7 +22,7 @@ from objstore_site.home.directory import Home
 from objstore_site.home.drives import remembered_drives
 from objstore_site.hosts.consolidation import consolidate
 from objstore_site.preparation.actions import Actions
-from objstore_site.preparation.host import recognize_drives
+from objstore_site.preparation.recognition import recognize_drives
 from objstore_site.startup import copies
 from objstore_site.startup.facts import Invocation
 from objstore_site.startup.gathering import gather

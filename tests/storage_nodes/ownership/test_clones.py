@@ -13,11 +13,11 @@ def test_other_disks(tmp_path, monkeypatch, was_running):
     (tmp_path / "objstore.json").touch()
     devices, paths = {"wwids": "naa.1"}, {"drive": tmp_path}
     monkeypatch.setattr(fingerprints, "of_devices", lambda mount: devices)
-    drives.recognize(paths)
+    drives.recognize(paths, "first")
     devices["wwids"] = "naa.2"
     if was_running:
-        drives.follow_migrations(paths)
+        drives.recognize(paths, "first")
 
-    drives.recognize(paths)
-
-    assert instance.is_copy() != was_running
+    for _ in range(2):
+        drives.recognize(paths, "second")
+        assert instance.is_copy() != was_running

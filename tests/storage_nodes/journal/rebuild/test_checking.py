@@ -234,7 +234,7 @@ def test_without_the_journal_a_digest_or_slot_is_evidence(source, space, table, 
 
 def test_without_the_journal_a_digest_that_is_older_than_its_row_is_no_evidence(source, space):
     with lost_writes("version"):
-        statements.rows("SELECT record_digest('version', id::text, 'former') FROM version")
+        statements.rows("SELECT record_digest('superseded', id::text, id::text) FROM version")
     for copy in copies_of(source, source.journal()[-1]):
         copy[200] ^= 1
 
