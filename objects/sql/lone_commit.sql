@@ -59,7 +59,7 @@ BEGIN
     VALUES (made.id, 0, the_segment, the_offset, the_length, 0, the_length);
     INSERT INTO change (kind, bucket_id, key, seq, body, context)
     VALUES ('put', made.bucket_id, made.key, result.seq,
-            body || jsonb_build_object('is_null', made.is_null, 'last_modified', made.last_modified), the_context);
+            put_change_body(body, made.is_null, made.last_modified), the_context);
     IF result.versions <> 0 OR result.bytes <> 0 OR result.objects <> 0 THEN
         INSERT INTO usage_delta VALUES (made.bucket_id, result.bytes, result.objects, result.versions);
     END IF;

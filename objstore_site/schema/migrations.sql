@@ -2744,6 +2744,15 @@ BEGIN
 END
 $$;
 
+-- The body of a put's `change` row, without what the row has in its columns and the usual nulls. Every release
+-- replays that, which is not true of a body without the other defaults.
+CREATE OR REPLACE FUNCTION put_change_body(body jsonb, is_null boolean, last_modified timestamptz) RETURNS jsonb
+LANGUAGE sql STABLE AS $$
+    SELECT body - ARRAY['bucket_id', 'key', CASE WHEN body -> 'acl' = 'null' THEN 'acl' END,
+                        CASE WHEN body -> 'owner_id' = 'null' THEN 'owner_id' END]
+        || jsonb_build_object('is_null', is_null, 'last_modified', last_modified)
+$$;
+
 -- New versions of a batch, with their extents and journal rows: three statements for all of them.
 CREATE OR REPLACE FUNCTION add_versions(made version[], bodies jsonb[], contexts jsonb[]) RETURNS void
 LANGUAGE plpgsql AS $$
@@ -2756,8 +2765,7 @@ BEGIN
          jsonb_array_elements(bodies[v.ordinality] -> 'extents') WITH ORDINALITY AS e (one, place);
     INSERT INTO change (kind, bucket_id, key, seq, body, context)
     SELECT 'put', v.bucket_id, v.key, -v.rank,
-           bodies[v.ordinality]
-           || jsonb_build_object('is_null', v.is_null, 'last_modified', v.last_modified),
+           put_change_body(bodies[v.ordinality], v.is_null, v.last_modified),
            contexts[v.ordinality]
     FROM unnest(made) WITH ORDINALITY AS v;
 END
@@ -2909,7 +2917,7 @@ BEGIN
             ), journaled AS (
                 INSERT INTO change (kind, bucket_id, key, seq, body, context)
                 SELECT 'put', m.bucket_id, m.key, m.seq,
-                       m.body || jsonb_build_object('is_null', m.of_null, 'last_modified', m.at), m.context
+                       put_change_body(m.body, m.of_null, m.at), m.context
                 FROM made m
             )
             SELECT m.ordinality AS place, m.d, m.stored, m.id, m.seq, m.of_null, m.at, m.size, m.old_size
@@ -4405,6 +4413,15 @@ BEGIN
 END
 $$;
 
+-- The body of a put's `change` row, without what the row has in its columns and the usual nulls. Every release
+-- replays that, which is not true of a body without the other defaults.
+CREATE OR REPLACE FUNCTION put_change_body(body jsonb, is_null boolean, last_modified timestamptz) RETURNS jsonb
+LANGUAGE sql STABLE AS $$
+    SELECT body - ARRAY['bucket_id', 'key', CASE WHEN body -> 'acl' = 'null' THEN 'acl' END,
+                        CASE WHEN body -> 'owner_id' = 'null' THEN 'owner_id' END]
+        || jsonb_build_object('is_null', is_null, 'last_modified', last_modified)
+$$;
+
 -- New versions of a batch, with their extents and journal rows: three statements for all of them.
 CREATE OR REPLACE FUNCTION add_versions(made version[], bodies jsonb[], contexts jsonb[]) RETURNS void
 LANGUAGE plpgsql AS $$
@@ -4417,8 +4434,7 @@ BEGIN
          jsonb_array_elements(bodies[v.ordinality] -> 'extents') WITH ORDINALITY AS e (one, place);
     INSERT INTO change (kind, bucket_id, key, seq, body, context)
     SELECT 'put', v.bucket_id, v.key, -v.rank,
-           bodies[v.ordinality]
-           || jsonb_build_object('is_null', v.is_null, 'last_modified', v.last_modified),
+           put_change_body(bodies[v.ordinality], v.is_null, v.last_modified),
            contexts[v.ordinality]
     FROM unnest(made) WITH ORDINALITY AS v;
 END
@@ -4570,7 +4586,7 @@ BEGIN
             ), journaled AS (
                 INSERT INTO change (kind, bucket_id, key, seq, body, context)
                 SELECT 'put', m.bucket_id, m.key, m.seq,
-                       m.body || jsonb_build_object('is_null', m.of_null, 'last_modified', m.at), m.context
+                       put_change_body(m.body, m.of_null, m.at), m.context
                 FROM made m
             )
             SELECT m.ordinality AS place, m.d, m.stored, m.id, m.seq, m.of_null, m.at, m.size, m.old_size

@@ -50,6 +50,9 @@ def parse(position: Place, entry: dict[str, Any]) -> Change:
     """A row of `change`, given as JSON."""
     kind = entry["kind"]
     body = registry.without_secrets(kind, entry["body"])
+    if kind == "put":  # what `put_change_body` leaves out
+        omitted = {"bucket_id": entry["bucket"], "key": entry["key"], "acl": None, "owner_id": None}
+        body = omitted | body
     context = RequestContext(*entry["context"]) if entry["context"] else None
     common = (position, kind, datetime.fromisoformat(entry["at"]), context, body)
     if kind in registry.OBJECT_KINDS:

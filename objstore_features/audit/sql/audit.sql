@@ -115,7 +115,8 @@ BEGIN
         SELECT array_agg(CASE WHEN kind = 'configuration'
                    THEN audit_body('setting', concat(body ->> 'table', '.', body ->> 'operation'), NULL,
                                    audit_columns(body -> 'row'), context)
-                   ELSE audit_body('change', kind, key, audit_columns(body || coalesce(body -> 'set', '{}'))
+                   ELSE audit_body('change', kind, key, CASE kind WHEN 'put' THEN '{"acl": null}' ELSE '{}' END::jsonb
+                                   || audit_columns(body || coalesce(body -> 'set', '{}'))
                                    || coalesce(body -> 'audit_detail', detail), context)
                END ORDER BY id),
                min(1) FILTER (WHERE kind <> 'configuration' AND context ->> 4 <> 'job')
