@@ -10,13 +10,13 @@ from time import monotonic
 
 from objstore_site.local.plan import Plan
 from objstore_site.startup import channel
-from objstore_site.startup.channel import Failure, Request
+from objstore_site.startup.channel import Failure, Progress, Request
 from objstore_site.startup.facts import Facts
 from objstore_site.supervision.child import Child
 from objstore_site.supervision.terminal import Terminal
 from objstore_site.system.exit_codes import ExitCode
 
-_POLL_S, _REPORT_EVERY_S, _EXIT_WITHIN_S = 0.5, 30.0, 5.0
+_POLL_S, _REPORT_EVERY_S, _EXIT_WITHIN_S = 0.5, 3.0, 5.0
 
 
 class Preparation:
@@ -24,6 +24,7 @@ class Preparation:
 
     def __init__(self, plan: Plan, terminal: Terminal) -> None:
         self._terminal, self._is_busy = terminal, False
+        self._progress = ""
         ours, theirs = socket.socketpair()
         with theirs:
             self._child: Child = plan.preparing((), theirs)
@@ -32,7 +33,7 @@ class Preparation:
 
     def send(self, request: Request) -> None:
         """Let the child begin. This does not wait for its answer."""
-        self._is_busy = True
+        self._is_busy, self._progress = True, ""
         with suppress(OSError):  # `poll` reports that it has died
             self._channel.send(request)
 
@@ -40,10 +41,13 @@ class Preparation:
         """Show the child's lines, and return its answer if that has come."""
         while self._channel.poll(timeout_s):
             try:
-                message: Facts | Failure | str = self._channel.recv()
+                message: Facts | Failure | Progress | str = self._channel.recv()
             except (EOFError, OSError):
                 self._child.finish(within_s=_EXIT_WITHIN_S)
                 return Failure(ExitCode.FAILED, self._child.last_words())
+            if isinstance(message, Progress):
+                self._progress = f": {message.text}"
+                return None
             if not isinstance(message, str):
                 self._is_busy = False
                 return message
@@ -55,9 +59,10 @@ class Preparation:
         began = reported = monotonic()
         while (answer := self.poll(_POLL_S)) is None:
             meanwhile()
-            if monotonic() > reported + _REPORT_EVERY_S:
+            if monotonic() > reported + max(_REPORT_EVERY_S, min((reported - began) / 10, 30.0)):
                 reported = monotonic()
-                self._terminal.step("database", f"still {activity} after {reported - began:.0f} s")
+                text = f"still {activity} after {reported - began:.0f} s{self._progress}"
+                self._terminal.step("database", text)
         return answer
 
     def close(self) -> None:

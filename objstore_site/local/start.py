@@ -34,7 +34,7 @@ REPORT_EVERY_S = 10.0
 PREPARATIONS_IN_A_CLUSTER = 10
 # These replace or copy the data directory, so the child runs PostgreSQL itself meanwhile.
 _RECOVERIES = {Step.REBUILD, Step.REPLACE_DAMAGED, Step.REPLACE_LIVE_COPY, Step.MERGE}
-_ACTIVITIES = {Step.CHECK_PAGES: "checking", Step.CHECK_ROWS: "checking"}
+_ACTIVITIES = {Step.CHECK_PAGES: "checking", Step.CHECK_ROWS: "checking", Step.MIGRATE: "migrating"}
 _NO_DRIVE = notices.Notice(
     "None of the store's drives is available, so it serves no requests.",
     "Mount them. If they are lost, run `objstore drive replace DRIVE` for each.",
@@ -180,7 +180,7 @@ class Start:
     def _delegate(self, step: Step, facts: Facts) -> Facts:
         preparation = self._preparation or self._start_child()
         preparation.send(Request(step, facts))
-        activity = "recovering" if step in _RECOVERIES else _ACTIVITIES.get(step, "migrating")
+        activity = "recovering" if step in _RECOVERIES else _ACTIVITIES.get(step, "preparing")
         answer = preparation.wait(activity, self._supervisor.restart_servers)
         if not isinstance(answer, Failure):
             return answer

@@ -21,7 +21,7 @@ from objstore_site.preparation import database_checks, drive_records, host
 from objstore_site.preparation.provisioning import Provisioning
 from objstore_site.schema import migrating
 from objstore_site.startup import channel, layouts, small_files
-from objstore_site.startup.channel import Failure, Request
+from objstore_site.startup.channel import Failure, Progress, Request
 from objstore_site.startup.execution import carry_out
 from objstore_site.startup.facts import Facts, Server
 from objstore_site.startup.gathering import gather
@@ -43,7 +43,7 @@ def serve(config: Config, end: socket.socket, write_log: Callable[[str], None]) 
         with suppress(OSError):  # the disk may be full
             write_log(line)
 
-    actions = Actions(config, say)
+    actions = Actions(config, say, lambda text: runner.send(Progress(text)))
     with suppress(EOFError):
         while True:
             runner.send(actions.answer(runner.recv()))
@@ -52,8 +52,13 @@ def serve(config: Config, end: socket.socket, write_log: Callable[[str], None]) 
 class Actions:
     """`say` shows a line to the operator."""
 
-    def __init__(self, config: Config, say: Callable[[str], None]) -> None:
-        self._config, self._say = config, say
+    def __init__(
+        self,
+        config: Config,
+        say: Callable[[str], None],
+        progress: Callable[[str], None] = lambda _: None,
+    ) -> None:
+        self._config, self._say, self._progress = config, say, progress
         self._provisioning = Provisioning(config, say)
 
     def answer(self, request: Request) -> Facts | Failure:
@@ -91,7 +96,7 @@ class Actions:
             case Step.REBUILD | Step.REPLACE_DAMAGED | Step.REPLACE_LIVE_COPY | Step.MERGE:
                 # By name: an ordinary start needs nothing of what it loads.
                 recovery = import_module("objstore_site.preparation.recovery")
-                facts = recovery.Recovery(config, facts, say).take(step)
+                facts = recovery.Recovery(config, facts, say, self._progress).take(step)
             case Step.REGISTER:
                 drive_records.follow_new_home(config, facts)
                 self._provisioning.register(facts.invocation.drives)

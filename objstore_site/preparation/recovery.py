@@ -55,8 +55,14 @@ SELECT FROM pg_stat_activity WHERE datname = current_database() AND pid <> pg_ba
 class Recovery:
     """The embedded PostgreSQL is stopped before and after each step."""
 
-    def __init__(self, config: Config, facts: Facts, say: Callable[[str], None]) -> None:
-        self._config, self._facts, self._say = config, facts, say
+    def __init__(
+        self,
+        config: Config,
+        facts: Facts,
+        say: Callable[[str], None],
+        progress: Callable[[str], None] = lambda _: None,
+    ) -> None:
+        self._config, self._facts, self._say, self._progress = config, facts, say, progress
         self._home, self._drives = Home(config.home), facts.present
         self._is_embedded = facts.database.server is Server.EMBEDDED
 
@@ -145,7 +151,13 @@ class Recovery:
 
         url, steps = self._config.database.url, [restore_queue, finish]
         try:
-            result = rebuild(url, self._drives, accept_gaps=self._accepts_gaps(), finishers=steps)
+            result = rebuild(
+                url,
+                self._drives,
+                accept_gaps=self._accepts_gaps(),
+                finishers=steps,
+                progress=self._progress,
+            )
         except ConfigurationError as error:
             drives = [word for path in self._drives for word in ("--drive", str(path))]
             command = shlex.join(["objstore", "rebuild", "--home", str(self._home.path), *drives])
@@ -242,8 +254,10 @@ class Recovery:
         servers = LocalServers.of(replace(self._config, database=own), self._home)
         servers.redis = None
         try:
+            self._progress("starting PostgreSQL")
             servers.start()
             migrating.migrate()
+            self._progress("reading the journal")
             connections.close_all()
             with conninfo.connect(settings, "recovery", autocommit=True) as connection:
                 yield connection

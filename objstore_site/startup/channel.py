@@ -31,6 +31,13 @@ class Failure:
     message: str
 
 
+@dataclass(frozen=True)
+class Progress:
+    """What a long step is doing. The runner shows the latest one every few seconds."""
+
+    text: str
+
+
 def connect(end: socket.socket) -> Connection:
     """Take over one end of a socket pair."""
     return Connection(end.detach())

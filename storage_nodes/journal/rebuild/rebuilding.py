@@ -45,6 +45,7 @@ def rebuild(
     without_keys: bool = False,
     nodes: Sequence[str] = (),
     finishers: Sequence[Finisher] = (),
+    progress: Callable[[str], None] = lambda _: None,
 ) -> Report:
     """Fill the empty database at `url`; ConfigurationError says why nothing was done.
 
@@ -78,7 +79,8 @@ def rebuild(
     if made := keep_cluster(config().nodes.key_file, report.cluster):
         report.notes.append(made)
     with conninfo.connect(replace(config().database, url=url), "objstore rebuild") as connection:
-        _fill(connection, told, found, report, accept_gaps)
+        _fill(connection, told, found, report, accept_gaps, progress)
+        progress("saving the database")
         report.notes += new_history.begin_history(connection, found, "rebuild")
         for finish in finishers:
             finish(connection, told, report)
@@ -107,18 +109,20 @@ def _fill(
     found: list[directories.Directory],
     report: Report,
     accept_gaps: bool,
+    progress: Callable[[str], None],
 ) -> None:
     # Large sorts and index builds; this connection alone.
     connection.execute("SET LOCAL work_mem = '128MB'")
     connection.execute("SET LOCAL temp_buffers = '64MB'")
     tables.refuse_unless_empty(connection)
-    tables.fill(connection, told, report)
+    tables.fill(connection, told, report, progress)
     connection.execute("SELECT ledger_recount(), reset_digests()")
     new_history.record_position(connection, told)
     report.gaps += new_history.missing_journal(connection, found, told)
     refuse_gaps(report.gaps, accept_gaps)
     connection.execute(_SEED_CLOCK, [report.reached])
     pauses.restore(connection, report)
+    progress("comparing the segments with the drives")
     directories.survey(found)
     reconciler = Reconciler(connection, found, report)
     reconciler.run(datetime.fromisoformat(str(told.about["at"])))

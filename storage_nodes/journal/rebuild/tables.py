@@ -8,8 +8,8 @@ of places and segments by the number drawn with them; what was deleted stays del
 
 from __future__ import annotations
 
-from collections.abc import Iterable, Iterator
-from itertools import groupby, islice
+from collections.abc import Callable, Iterable, Iterator
+from itertools import count, groupby, islice
 from operator import itemgetter
 from pathlib import Path
 from typing import Any, LiteralString
@@ -19,6 +19,7 @@ import psycopg
 from psycopg import sql
 
 from objstore_core.base.errors import ConfigurationError
+from objstore_core.base.wording import counted
 from storage_nodes.journal import schema
 from storage_nodes.journal.rebuild.bulk_load import without_indexes
 from storage_nodes.journal.rebuild.history import History
@@ -95,20 +96,27 @@ def refuse_unless_empty(connection: Connection) -> None:
 
 
 @schema.cached()
-def fill(connection: Connection, history: History, report: Report) -> None:
+def fill(
+    connection: Connection,
+    history: History,
+    report: Report,
+    progress: Callable[[str], None] = lambda _: None,
+) -> None:
     """All tables but what only drives can tell."""
     _run(connection, "stage.sql")
     with without_indexes(connection, ("version", "extent")):
         for name in BY_NAME:
             _triggers(connection, name, "DISABLE")  # locks the table before its columns are cached
             _prepare(connection, name)
-        _stage(connection, history, report)
+        _stage(connection, history, report, progress)
+        progress(f"replaying {counted(report.changes, 'change')} on the snapshot")
         for table in TABLES:
             if table.kind is not None:
                 _place_rows(connection, table, report)
             elif table.name == "version":
                 _place_objects(connection, report)
         connection.execute("SET CONSTRAINTS ALL IMMEDIATE")
+        progress(f"indexing {counted(report.rows['version'], 'version')}")
     for name in BY_NAME:
         _triggers(connection, name, "ENABLE")
     _set_sequences(connection, history)
@@ -155,17 +163,25 @@ def _place_objects(connection: Connection, report: Report) -> None:
         connection.execute(sql.SQL("TRUNCATE {}").format(sql.Identifier(staged)))
 
 
-def _stage(connection: Connection, history: History, report: Report) -> None:
+def _stage(
+    connection: Connection, history: History, report: Report, progress: Callable[[str], None]
+) -> None:
+    numbers = count(1)
+
+    def copy(into: str, lines: Iterable[bytes]) -> None:
+        _copy(connection, into, _reporting(lines, numbers, progress))
+
     for table, rows in groupby(history.snapshot_rows(), key=itemgetter(0)):
         if table not in BY_NAME:
             report.unknown_kinds[table] = sum(1 for _ in rows)
             continue
-        _copy(connection, f"COPY snap_{table} (payload)", (_escaped(row) for _, row in rows))
-    _copy(
-        connection,
+        copy(f"COPY snap_{table} (payload)", (_escaped(row) for _, row in rows))
+    copy(
         "COPY event (xid, id, payload)",
         (b"%d\t%d\t%b" % (e.xid, e.id, _escaped(e.payload)) for e in history.changes()),
     )
+    # Otherwise each journaled table would cost a scan of all changes.
+    connection.execute("CREATE INDEX ON event (kind); ANALYZE event (kind)")
     for kind, number in connection.execute("SELECT kind, count(*) FROM event GROUP BY kind"):
         report.changes += number
         if kind not in KINDS:
@@ -177,6 +193,15 @@ def _stage(connection: Connection, history: History, report: Report) -> None:
     )
     found = last.fetchone()
     report.reached = str(found[0] if found else history.about["at"])
+
+
+def _reporting(
+    lines: Iterable[bytes], numbers: Iterator[int], progress: Callable[[str], None]
+) -> Iterator[bytes]:
+    for line, number in zip(lines, numbers, strict=False):
+        if number % _COPY_ROWS == 0:
+            progress(f"loaded {number} journal entries")
+        yield line
 
 
 def _copy(connection: Connection, into: str, lines: Iterable[bytes]) -> None:
