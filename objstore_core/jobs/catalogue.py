@@ -342,6 +342,18 @@ INDEXES = Family(
     does="Builds missing database indexes without blocking writes.",
     every_s=3600,
 )
+SHRINK_TABLES = Family(
+    name="shrink_tables",
+    does="Shrinks the database's tables and indexes after mass deletes.",
+    every_s=300,
+    external=True,  # on a large store it runs for hours
+)
+SHRINK_WAL = Family(
+    name="shrink_wal",
+    does="Releases the embedded database's spare WAL files once the store is idle.",
+    every_s=30,
+    external=True,  # it waits for checkpoints and standbys
+)
 BATCH = Family(
     name="batch",
     does="Deletes, copies, moves or restores the objects below a prefix for a user.",

@@ -41,7 +41,7 @@ from objstore_site.system import pid_files, privileges
 from objstore_site.system.waiting import NotInTime, wait_until
 
 USER = "objstore"
-REPORT_EVERY_S = 10.0
+REPORT_EVERY_S = 2.0
 # While a starting server does not claim to be ready.
 _ASK_EVERY_S = 0.25
 _CREATE_DATABASE = r"""
@@ -66,7 +66,7 @@ TUNING = {
     "wal_level": "replica",
     "max_wal_senders": "10",  # standbys, the WAL archiver, and two for each base backup
     "max_slot_wal_keep_size": "4GB",  # a stalled WAL archiver or standby cannot fill the disk
-    "min_wal_size": "256MB",  # recycled files are written over, not allocated anew
+    "min_wal_size": "80MB",  # what `shrink_wal` leaves; a busy server recycles as much as it needs
     "max_wal_size": "2GB",  # fewer checkpoints under a burst of small objects
     "checkpoint_timeout": "10min",
     "checkpoint_completion_target": "0.9",
@@ -108,7 +108,7 @@ def wal_settings(size_bytes: int, free_bytes: int) -> dict[str, str]:
         found["max_slot_wal_keep_size"] = f"{max(64, share_mib)}MB"
     if size_mib < LARGE_DISK_MIB or free_mib < 4096:
         most_mib = max(32, min(share_mib, free_mib // 4))  # at least two segments
-        found |= {"max_wal_size": f"{most_mib}MB", "min_wal_size": f"{min(most_mib, 256)}MB"}
+        found |= {"max_wal_size": f"{most_mib}MB", "min_wal_size": f"{min(most_mib, 80)}MB"}
     return found
 
 

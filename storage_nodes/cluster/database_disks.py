@@ -110,6 +110,11 @@ def is_full() -> bool:
     return bool(statements.one(IS_DATABASE_FULL))
 
 
+def have_room(size_bytes: int) -> bool:
+    """Whether each measured disk can take this much more and still keep its reserve."""
+    return all(disk.free_bytes - size_bytes >= _reserve(disk.size_bytes) for disk in current())
+
+
 def problems() -> list[Problem]:
     """For `status`, the doctor and the dashboard."""
     found, refuses = [], is_full()
@@ -135,10 +140,14 @@ def publish() -> None:
     metrics.database_full.set(int(is_full()))
 
 
+def _reserve(size_bytes: int) -> int:
+    reserve = config().database.reserve_bytes
+    return drive_reserve(size_bytes, 0, None) // 2 if reserve is None else reserve
+
+
 def _measure(data: Path, path: Path, was_full: bool) -> Measurement:
-    usage, reserve = shutil.disk_usage(path), config().database.reserve_bytes
-    if reserve is None:
-        reserve = drive_reserve(usage.total, 0, None) // 2
+    usage = shutil.disk_usage(path)
+    reserve = _reserve(usage.total)
     if usage.free < reserve * (_RESUME_FACTOR if was_full else 1):
         state = DatabaseDisk.FULL
     elif usage.free < reserve + min(WAL_BYTES, usage.total // 4):

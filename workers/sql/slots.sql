@@ -63,6 +63,12 @@ BEGIN
     ELSIF the_family = 'scrub_metadata' THEN
         RETURN metadata_check_is_due()
             OR EXISTS (SELECT FROM job_family WHERE name = the_family AND interval_s IS NOT NULL);
+    ELSIF the_family IN ('shrink_tables', 'shrink_wal') THEN
+        IF time_without_changes() BETWEEN interval '2 min' AND interval '30 min' THEN
+            RETURN CASE the_family WHEN 'shrink_wal' THEN surplus_wal_bytes() > 0
+                                   ELSE EXISTS (SELECT FROM sparse_tables()) END;
+        END IF;
+        RETURN the_family = 'shrink_tables' AND extract(minute FROM now()) = 0 AND EXISTS (SELECT FROM sparse_tables());
     ELSIF the_family = 'ownership' THEN
         RETURN NOT EXISTS (SELECT FROM store_instance WHERE copy_reason <> '') AND (
             EXISTS (SELECT FROM outside_place) OR EXISTS (SELECT FROM storage_class WHERE backend <> '')
