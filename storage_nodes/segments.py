@@ -238,8 +238,9 @@ class Segments:
         if every == 1:
             self.shards.forget_drives(shortage.drives())
         if ticks % every == 0:
-            needed = {one for stream in self._streams for one in stream.needed_segments()}
-            await shortage.lease(needed, 3 * every * _TICK_S)
+            needed = {one for stream in self._streams for one in stream.needed_segments().items()}
+            segments, offsets = [one[0] for one in needed], [one[1] for one in needed]
+            await shortage.lease(segments, 3 * every * _TICK_S, offsets)
 
 
 def _ack(ack: str) -> Ack:

@@ -46,7 +46,8 @@ SELECT {_JOB} AND state IN ('ready', 'leased') AND last_error = ''
 """
 _LEASE = """
 UPDATE segment SET lease_until = clock_timestamp() + make_interval(secs => %s)
- WHERE id = ANY (%s) AND state = 'dead' RETURNING id
+  FROM unnest(%s::uuid[], %s::bigint[]) AS needed (segment_id, at)
+ WHERE id = segment_id AND (state = 'dead' OR state = 'stored' AND size <= at) RETURNING id
 """
 
 
@@ -107,10 +108,12 @@ class Shortage:
         """Queue the job, unless it is queued or running."""
         await self._change(_REQUEST, ())
 
-    async def lease(self, segments: Collection[UUID], for_s: float = 3.0) -> None:
-        """Keep the files of deleted ones among these segments."""
+    async def lease(
+        self, segments: Collection[UUID], for_s: float = 3.0, offsets: Collection[int] = ()
+    ) -> None:
+        """Keep the old files of those that are dead, or that encoding cut off before the offset."""
         if segments:
-            await self._change(_LEASE, (for_s, list(segments)))
+            await self._change(_LEASE, (for_s, list(segments), list(offsets)))
 
     async def _change(self, statement: str, parameters: tuple[object, ...]) -> None:
         try:

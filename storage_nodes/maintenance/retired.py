@@ -42,7 +42,8 @@ def due(limit: int) -> list[RetiredRow]:
             " FROM retired_layout WHERE trashed_at IS NULL AND not_before <= clock_timestamp()"
             " AND (since < (SELECT journal_covers())"
             "      OR not_before <= clock_timestamp() - interval '1 hour')"
-            " AND NOT EXISTS (SELECT FROM segment s WHERE s.id = segment_id AND state = 'dead'"
+            " AND NOT EXISTS (SELECT FROM segment s WHERE s.id = segment_id"
+            "      AND state IN ('dead', 'stored')"
             "      AND lease_until BETWEEN now() AND now() + interval '2 hours')"  # a reader
             " ORDER BY not_before, id LIMIT %s",
             limit,

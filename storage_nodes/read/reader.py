@@ -11,7 +11,7 @@ NotEnoughShards, never wrong bytes. It is the subclass DataLost if waiting will 
 import asyncio
 from collections.abc import Awaitable, Callable, Sequence
 from contextlib import suppress
-from dataclasses import replace
+from dataclasses import asdict, replace
 from functools import cached_property, partial
 from time import perf_counter
 from typing import TYPE_CHECKING
@@ -39,6 +39,7 @@ from storage_nodes.read.race import Pace
 from storage_nodes.read.remote import RemoteReads, is_remote
 from storage_nodes.read.shard_reads import OpenShard, ShardReads
 from storage_nodes.read.window import Rows, Window, striping_of
+from storage_nodes.segment_rows import Whereabouts
 from storage_nodes.stores.base import Buffer
 
 if TYPE_CHECKING:
@@ -191,6 +192,9 @@ class Reader:
     async def read_leftover(self, located: Located, start: int, stop: int) -> bytes:
         """The same of a segment nobody names any more: from the trash, while it is there."""
         self.shards.take_leftovers(located.segment_id)
+        with suppress(StoreError, psycopg.Error):  # the known files may still be there
+            if last := await self._rows.whereabouts(located.segment_id):
+                located = _relocated(located, last) or located
         return await self._through(self._window(located, is_fresh=True), start, stop)
 
     async def read_thoroughly(self, located: Located, start: int, stop: int) -> bytes:
@@ -201,16 +205,8 @@ class Reader:
         except StaleEpoch:
             fresh = window.fresh
             assert fresh is not None
-        moved = replace(
-            located,
-            layout=fresh.layout,
-            state=fresh.state,
-            epoch=fresh.epoch,
-            drives=fresh.drives,
-            size=fresh.size,
-            cell_size=fresh.cell_size,
-            stored_size=fresh.stored_size,
-        )
+        if (moved := _relocated(located, fresh)) is None:
+            raise NotEnoughShards("The record was deleted.", segment=located.segment_id)
         return await self._read_or_salvage(self._window(moved, is_fresh=True), start, stop)
 
     async def _read_or_salvage(self, window: Window, start: int, stop: int) -> bytes:
@@ -350,3 +346,10 @@ class Reader:
             lambda found: records.verify_blocks(found[0], low // BLOCK, found[1], located.offset),
         )
         return blocks[first - low : last - low]
+
+
+def _relocated(located: Located, fresh: Whereabouts) -> Located | None:
+    """None for a deleted record that encoding has cut off the end of its pack."""
+    if fresh.layout == "coded" and located.offset >= fresh.size:
+        return None
+    return replace(located, **asdict(fresh))

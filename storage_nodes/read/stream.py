@@ -105,9 +105,12 @@ class Stream:
         self._ahead = None if self._cached and self._reader.threads is None else self._start()
         return piece
 
-    def needed_segments(self) -> list[UUID]:
-        """The segments that must stay readable until the stream ends."""
-        return [one.segment_id for one in self._locateds] if self._at < self._stop else []
+    def needed_segments(self) -> dict[UUID, int]:
+        """The segments that must stay readable for the stream, and its last offset in each."""
+        needed: dict[UUID, int] = {}
+        for one in self._locateds if self._at < self._stop else ():
+            needed[one.segment_id] = max(one.offset, needed.get(one.segment_id, 0))
+        return needed
 
     async def close(self) -> None:
         """Stop reading ahead. Harmless when repeated."""
@@ -174,10 +177,10 @@ class Stream:
         """
         assert self._refresh is not None
         length = stop - start
-        self._locateds = await self._refresh()
-        if not self._locateds:
+        if not (fresh := await self._refresh()):
             self._gone = located.segment_id
             return await self._reader.read_leftover(located, start, stop)
+        self._locateds = fresh
         again = windows(self._locateds, self._at, self._at + length)
         found = b"".join([await self._reader.read_thoroughly(*window) for window in again])
         if len(found) != length:

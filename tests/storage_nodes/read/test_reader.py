@@ -8,7 +8,7 @@ from uuid import UUID
 import pytest
 
 from objstore_core.base import clock
-from objstore_core.base.errors import ShardMissing
+from objstore_core.base.errors import NotEnoughShards, ShardMissing
 from storage_nodes.formats.shard_name import ShardName
 from storage_nodes.located import Located
 from storage_nodes.read.shard_reads import MAX_AGE_S
@@ -256,3 +256,39 @@ async def test_a_reader_that_is_old_is_closed_although_it_is_used() -> None:
 
         assert not bench.segments.shards._open
         await bench.close()
+
+
+async def deleted() -> list[Located]:
+    return []
+
+
+async def test_a_stream_still_needs_its_segments_once_it_knows_of_the_delete(bench: ReadBench):
+    [place] = await bench.coded(LARGE)
+    stream = bench.segments.stream([place], 0, len(LARGE), deleted)
+    bench.rows.rows[place.segment_id].state = "dead"
+    for index in range(len(place.drives)):
+        await bench.store_of(place, index).trash(ShardName(place.segment_id, place.epoch, index))
+
+    await stream.next()
+
+    assert list(stream.needed_segments()) == [place.segment_id]
+    await stream.close()
+    assert not stream.needed_segments()
+
+
+async def test_what_was_rewritten_and_then_deleted_is_read_from_its_last_files(bench: ReadBench):
+    place = await bench.packed(MEDIUM)
+    bench.rows.rows[place.segment_id].state = "dead"
+    purged = replace(place, epoch=place.epoch + 1)
+
+    assert await bench.segments.stream([purged], 0, len(MEDIUM), deleted).next() == MEDIUM
+
+
+async def test_a_record_that_encoding_cut_off_is_not_taken_for_damage(bench: ReadBench):
+    [coded] = await bench.coded(LARGE)
+    record = await bench.packed(MEDIUM)
+    cut_off = replace(record, segment_id=coded.segment_id, epoch=9, offset=coded.size)
+
+    with pytest.raises(NotEnoughShards, match="deleted"):
+        await bench.segments.reader.read_thoroughly(cut_off, 0, len(MEDIUM))
+    assert await bench.noticed() == []

@@ -11,6 +11,7 @@ from objstore_core.base import clock, failpoints
 from objstore_core.base import config as configuration
 from objstore_core.base.errors import FailpointRaised
 from objstore_core.base.names import new_id
+from storage_nodes.cluster import shortage
 from storage_nodes.formats.shard_name import ShardName
 from storage_nodes.maintenance import garbage, layouts, orphans, retired
 from tests.support.clock import FakeClock
@@ -336,3 +337,13 @@ def test_staged_copies_count_as_replaced_unless_encoding_cut_a_record_off(drives
     is_replaced = run(garbage.is_replaced(row, layouts.segment(pack.id), drives.stores))
 
     assert is_replaced != is_last_deleted
+
+
+def test_staged_copies_stay_only_for_a_download_of_what_encoding_cut_off(drives):
+    pack = big(drives)
+    forget(list(pack.payloads)[-1])
+    perform(encode.encode, pack.id)
+
+    for offset in (0, layouts.segment(pack.id).size):
+        ask(shortage._LEASE, 600, [pack.id], [offset])
+        assert bool(retired.due(10)) == (offset == 0)
