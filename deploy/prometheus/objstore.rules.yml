@@ -98,8 +98,9 @@ groups:
 
       - alert: ObjstoreDriveFills
         expr: |
-          objstore_drive_free_bytes < 0.1 * objstore_drive_size_bytes
-            or predict_linear(objstore_drive_free_bytes[6h], 86400) < 0
+          objstore_drive_free_bytes + objstore_drive_trash_bytes < 0.1 * objstore_drive_size_bytes
+            or predict_linear(objstore_drive_free_bytes[6h], 86400)
+              + predict_linear(objstore_drive_trash_bytes[6h], 86400) < 0
         for: 30m
         labels: {severity: warning}
         annotations: {summary: "Drive {{ $labels.drive }} is 90% full, or will be full within a day."}

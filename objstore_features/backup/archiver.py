@@ -16,7 +16,7 @@ from django.db import DatabaseError
 
 from objstore_core.base.config import config
 from objstore_core.base.errors import BackupError, BackupToolFailed, StoreError
-from objstore_features.backup import continuity, envelope, names, scratch, timelines
+from objstore_features.backup import continuity, envelope, local_trash, names, scratch, timelines
 from objstore_features.backup.destinations.base import Check, Destination
 from objstore_features.backup.destinations.opening import open_destination
 from objstore_features.backup.models import Backup, BackupState
@@ -197,4 +197,4 @@ def _is_database_disk_low() -> bool:
     if database_disks.is_full():
         return True
     data = config().home / "postgresql"
-    return data.is_dir() and scratch.spare_bytes(data) < LOW_SPACE_BYTES
+    return data.is_dir() and local_trash.room_bytes(data) < LOW_SPACE_BYTES

@@ -7,14 +7,17 @@ import math
 import os
 import shutil
 import tempfile
-from collections.abc import Iterator
+from collections.abc import Callable, Iterator
 from contextlib import contextmanager, suppress
+from contextvars import ContextVar
 from pathlib import Path
 
 from objstore_core.base.config import config
 from objstore_core.base.errors import BackupError
 
 _PREFIX = "backup-scratch-"
+# Set while backups are taken. A restore must not purge the trash, because it needs what is there.
+make_room: ContextVar[Callable[[Path, int], None] | None] = ContextVar("make_room", default=None)
 
 
 def spare_bytes(path: Path) -> int:
@@ -26,6 +29,9 @@ def spare_bytes(path: Path) -> int:
 def require_space(path: Path, size_bytes: int, purpose: str) -> None:
     """Raise `BackupError` unless that much can be written. The database may share the disk."""
     spare = spare_bytes(path)
+    if spare < size_bytes and (purge := make_room.get()):
+        purge(path, size_bytes)
+        spare = spare_bytes(path)
     if spare < size_bytes:
         raise BackupError(
             f"There is not enough space in {path} for {purpose}: it needs"

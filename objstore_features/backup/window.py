@@ -7,11 +7,13 @@ from datetime import datetime
 from objstore_core.base.config import config
 from objstore_core.django_helpers import statements
 
+# A removed drive takes its trash along.
 # Tiers keep deleted data for the trash period, or until `cluster reclaim`.
 _EARLIEST = """
 WITH data AS (
     SELECT greatest(
-        (SELECT max(purged_until) FROM drive WHERE state <> 'removed'),
+        (SELECT max(greatest(purged_until, CASE WHEN state = 'removed' THEN last_seen END))
+           FROM drive),
         (SELECT greatest(now() - make_interval(secs => %s),
                          (SELECT max(finished) FROM job_done
                            WHERE family = 'reclaim' AND subject = ''))

@@ -8,6 +8,7 @@ from collections.abc import Callable
 from objstore_core.base.errors import LeaseLost, StoreError
 from objstore_core.base.io import deadline
 from objstore_core.jobs.step import NotYet
+from objstore_features.backup import local_trash
 from objstore_features.backup.destinations.base import Check
 from workers.runtime import stopping
 from workers.runtime.context import Context
@@ -28,7 +29,7 @@ def run_round(work: Callable[[Check], object], context: Context) -> None:
             raise NotYet("the worker is stopping", after_s=5.0)
 
     try:
-        with deadline.cut_short_when(stopping.is_requested):
+        with deadline.cut_short_when(stopping.is_requested), local_trash.as_scratch_space():
             work(check)
     except LeaseLost:
         raise

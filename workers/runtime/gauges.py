@@ -78,6 +78,10 @@ SELECT extract(epoch FROM now() - coalesce(max(checked), pg_postmaster_start_tim
   FROM metadata_check
 """
 ROOM = "SELECT id, size_bytes, free_bytes FROM drive WHERE state <> 'removed'"
+_TRASH = """
+SELECT d.id, (sum(trash_bytes) OVER (PARTITION BY n.host, coalesce(device, -d.id)))::bigint
+FROM drive d JOIN node n ON n.id = d.node_id WHERE d.state <> 'removed'
+"""
 # Replicated policies are never coded, however long they lie.
 ENCODE_LAG = """
 SELECT extract(epoch FROM now() - min(sealed_at)) FROM segment
@@ -140,6 +144,7 @@ def measure() -> None:
     room = statements.rows(ROOM)
     metrics.drive_size.values = {(str(number),): size for number, size, _ in room}
     metrics.drive_free.values = {(str(number),): free for number, _, free in room}
+    metrics.drive_trash.values = {(str(number),): size for number, size in statements.rows(_TRASH)}
     _publish_survey()
     _publish_losses()
     lag_s = statements.rows(ENCODE_LAG)[0][0]

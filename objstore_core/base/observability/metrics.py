@@ -224,6 +224,7 @@ nodes = Metric("objstore_nodes", STATE, "Nodes with drives that are not removed.
 hosts = Metric("objstore_hosts", STATE, "Hosts with readable drives. Nodes with the same zone and address are one host.")
 drives = Metric("objstore_drives", STATE, "Drives.", "state")
 drive_size = Metric("objstore_drive_size_bytes", STATE, "Size of a drive that is not removed.", "drive")
+drive_trash = Metric("objstore_drive_trash_bytes", STATE, "Trash on the file system of a drive, which is freed when space is needed.", "drive")
 drive_free = Metric("objstore_drive_free_bytes", STATE, "Free bytes of a drive that is not removed.", "drive")
 encode_lag = Metric("objstore_encode_lag_seconds", STATE, "Age of the oldest sealed segment not yet erasure-coded.")
 scrubbed_bytes = Metric("objstore_scrubbed_bytes_total", COUNTER, "Shard bytes that scrubs have checked.")

@@ -131,5 +131,15 @@ class NodeDrive:
 
         bridge.run(write())
 
+    def make_room(self, size_bytes: int) -> None:
+        """Announce a file and abandon it, so that the node purges trash as for any write."""
+
+        async def announce() -> None:
+            name = BackupName("scratch.bak")
+            file = await self._store.create(name, purpose="shard", size_bytes=size_bytes)
+            await file.abandon()
+
+        bridge.run(announce())
+
     def delete(self, name: str) -> None:
         bridge.run(self._store.trash(BackupName(name)))

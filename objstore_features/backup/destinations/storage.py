@@ -93,6 +93,7 @@ class StorageDestination(Destination):
     def put(self, name: str, file: bytes) -> None:
         def save(storage: Storage) -> None:
             if isinstance(storage, FileSystemStorage):
+                scratch.make_room.set(None)  # it needs the database, which this thread lacks
                 scratch.require_space(Path(storage.location), len(file), "a backup file")
             # Django would choose another name for a file that exists.
             if storage.exists(self._path(name)):

@@ -26,6 +26,7 @@ from objstore_features.backup import (
     archiver,
     base_backup,
     catalog,
+    local_trash,
     maintenance,
     restore_test,
     status,
@@ -106,7 +107,8 @@ class Command(NounCommand):
             raise CommandError(f"No store is running in {config().home}. Start it first.")
         restore.refuse_other_owner(servers_file(config().home))
         _refuse_in_copy()
-        entry = base_backup.create(_never_stop)
+        with local_trash.as_scratch_space():
+            entry = base_backup.create(_never_stop)
         audit.record(ACTOR, "backup.create", entry.id)
         if options["json"]:
             return entry.to_dict()

@@ -20,3 +20,6 @@ def test_it_begins_at_the_later_of_the_two(db, tmp_path):
     for purged, expected in ((None, 2), (3, 3), (5, 6), (9, None)):
         drive.update(purged_until=day(purged))
         assert earliest_whole_restore() == day(expected)
+
+    drive.update(purged_until=day(3), state="removed", last_seen=day(7))
+    assert earliest_whole_restore() == day(7)

@@ -135,3 +135,15 @@ def test_what_is_in_a_file_of_the_journal_is_none():
     measure()
 
     assert metrics.journal_lag.value() == 0.0
+
+
+def test_drives_that_share_their_free_space_share_their_trash():
+    node = Node.objects.create(id=new_id(), name="a", zone=Zone.objects.create(name="a"))
+    drives = [
+        Drive.objects.create(uuid=new_id(), node=node, device=device, trash_bytes=size)
+        for device, size in ((1, 1), (1, 2), (2, 4))
+    ]
+
+    measure()
+
+    assert [metrics.drive_trash.value((str(one.id),)) for one in drives] == [3, 3, 4]
