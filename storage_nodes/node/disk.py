@@ -145,10 +145,7 @@ class Disk:
     def room(self, fd: int) -> tuple[int, int]:
         """Size of the file system and what an ordinary user may still take, in bytes."""
         found = os.fstatvfs(fd)
-        available = found.f_bavail * found.f_frsize
-        if lacks_inodes(found):  # the rest is for the journal and the database
-            available = min(available, found.f_favail * _BYTES_PER_LAST_INODE)
-        return found.f_blocks * found.f_frsize, available
+        return found.f_blocks * found.f_frsize, available_bytes(found)
 
     def mkdir(self, path: str, *, root: int) -> None:
         os.mkdir(path, 0o700, dir_fd=root)
@@ -165,6 +162,14 @@ class Disk:
 
     def unlink(self, path: str, *, root: int) -> None:
         os.unlink(path, dir_fd=root)
+
+
+def available_bytes(found: os.statvfs_result) -> int:
+    """What an ordinary user may still take."""
+    available = found.f_bavail * found.f_frsize
+    if lacks_inodes(found):  # the rest is for the journal and the database
+        return min(available, found.f_favail * _BYTES_PER_LAST_INODE)
+    return available
 
 
 def lacks_inodes(found: os.statvfs_result) -> bool:

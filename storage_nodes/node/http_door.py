@@ -175,10 +175,9 @@ class HttpDoor:
             asyncio.to_thread(disk_use.measure, config().home),
             *(loop.run_in_executor(one.pool, disk_use.measure, one.path) for one in present),
         )
-        entries = [entry for some in found for entry in some]
-        return _json(
-            {"host": this_host(), "entries": entries, "complete": len(present) == len(slots)}
-        )
+        entries = [entry for some, _ in found for entry in some]
+        is_complete = len(present) == len(slots) and all(has_all for _, has_all in found)
+        return _json({"host": this_host(), "entries": entries, "complete": is_complete})
 
     async def _space(self, request: web.Request) -> web.Response:
         slot = self._allowed(request, "space", None)

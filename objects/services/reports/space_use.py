@@ -41,6 +41,7 @@ _LINES = {
         "These are the ballast, keys and any `postgresql.*` that a recovery kept.",
     ),
     "other_programs": ("Other programs", "These files are outside the store's directories."),
+    "reserve": ("Reserve", "It stays free for the journal, the database and compaction."),
 }
 # For a sample of segments: the bytes in use, and the shares of their first extents by owner.
 _SAMPLE = f"""
@@ -76,10 +77,11 @@ class Line:
 
 @dataclass(frozen=True)
 class SpaceUse:
-    """The fields are those of `cluster space --json`. `store_bytes` is without other programs."""
+    """The fields are those of `cluster space --json`. The lines and `free_bytes` fill the disks."""
 
     lines: list[Line]
-    store_bytes: int
+    store_bytes: int  # without other programs and the reserve
+    free_bytes: int
     size_bytes: int
     estimated: bool
     unmeasured_nodes: list[str]
@@ -87,11 +89,12 @@ class SpaceUse:
     @property
     def summary(self) -> str:
         """The total, and how far it can be trusted."""
-        text = f"The store takes {size_text(self.store_bytes)} of {size_text(self.size_bytes)}."
+        text = f"The store takes {size_text(self.store_bytes)} of {size_text(self.size_bytes)},"
+        text += f" and {size_text(self.free_bytes)} are free."
         if self.estimated:
             text += " Some figures are estimated from a sample."
         if self.unmeasured_nodes:
-            text += f" It leaves out drives of {', '.join(self.unmeasured_nodes)}."
+            text += f" Some files of {', '.join(self.unmeasured_nodes)} could not be measured."
         return text
 
     def to_text(self) -> str:
@@ -117,6 +120,7 @@ def measure() -> SpaceUse:
     store_bytes = sizes.total()
     shards, is_sampled = divide_shards(sizes["shards"])
     sizes.update(shards, other_programs=max(0, sum(one["used"] for one in disks) - store_bytes))
+    sizes["reserve"] = sum(one["size"] - one["used"] - one["free"] for one in disks)
     jobs = config().jobs
     times = {"trash": _period(jobs.trash_s), "upload_ttl": _period(jobs.upload_ttl_s)}
     return SpaceUse(
@@ -126,6 +130,7 @@ def measure() -> SpaceUse:
             if sizes[use] or use != "quarantine"
         ],
         store_bytes,
+        sum(one["free"] for one in disks),
         sum(one["size"] for one in disks),
         is_sampled or any(one["estimated"] for one in entries.values()),
         [one.name for one in nodes if not answers.get(one.name, {}).get("complete")],

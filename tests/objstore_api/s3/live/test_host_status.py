@@ -42,6 +42,7 @@ def test_the_space_report_tells_old_versions_and_uploads_from_live_data(store, s
 
     sizes = {one["use"]: one["bytes"] for one in found["lines"]}
     assert found["unmeasured_nodes"] == []
-    assert sum(sizes.values()) - sizes["other_programs"] == found["store_bytes"]
+    assert sum(sizes.values()) - sizes["other_programs"] - sizes["reserve"] == found["store_bytes"]
+    assert sum(sizes.values()) + found["free_bytes"] == found["size_bytes"]
     assert sizes["journal"] > 0
     assert found["estimated"] or min(sizes["live"], sizes["old_versions"], sizes["uploads"]) > 0
