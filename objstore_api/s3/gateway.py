@@ -120,9 +120,7 @@ class Gateway:
     async def serve(self, scope: Scope, receive: Receive, send: Send) -> None:
         """Answer one HTTP request."""
         call = _new_call(scope, self._identity.next())
-        if call.raw_path in probes.PATHS and self._probes.is_probe(
-            call, scope["http_version"], self._names_bucket
-        ):
+        if call.raw_path in probes.PATHS and self._is_probe(call, scope):
             await self._answer_probe(call, send)
             return
         self._inflight += 1
@@ -142,11 +140,7 @@ class Gateway:
                     raise OutdatedDatabase()
                 with self._stalls.watch():
                     await self._gate.admit(call, self._store, repeated)
-                    _attribute_changes(call)
-                    names = " ".join(call.headers)
-                    if request_headers.OURS in names or refusals.PREFIX in names:
-                        request_headers.drop_ours(call.headers)
-                        refusals.refuse_headers(call)
+                    _prepare(call)
                     incoming = self._framing.incoming(call, receive)
                     if incoming is not None or call.method not in _READS:
                         reading_from, kind = monotonic(), call.operation.body
@@ -157,11 +151,9 @@ class Gateway:
                     try:
                         reply = await call.operation.handler(call, self._store)
                     except StoreError as why:
-                        await reconsider(call, self._store, why)
-                        reply = await call.operation.handler(call, self._store)
+                        reply = await self._retry(call, why)
                 if type(reply.body) is bytes and len(reply.body) > SMALL:
-                    reply.length = len(reply.body)
-                    reply.body = await responses.charge(reply.body, call.method) or reply.body
+                    await _charge(reply, reply.body, call.method)
                 headers = self._headers(call, reply, incoming)
                 self._admitted(call, client_s + transfer.queued_s, None)
             except Exception as why:
@@ -180,8 +172,7 @@ class Gateway:
         except _ClientGone:
             status = _GONE
         except StoreError as why:
-            # The answer had begun. Returning without its end breaks the connection.
-            error = why
+            error = why  # the response has begun, so returning now breaks the connection
             log.warning("answer broken off", extra={"request_id": call.request_id, "why": str(why)})
         finally:
             transfer.close()
@@ -216,6 +207,9 @@ class Gateway:
 
     def close(self) -> Awaitable[None]:
         return self.readiness.close()
+
+    def _is_probe(self, call: Call, scope: Scope) -> bool:
+        return self._probes.is_probe(call, scope["http_version"], self._names_bucket)
 
     def _names_bucket(self, host: str) -> bool:
         return bool(self._hosts.bucket(host) or self._websites.bucket(host))
@@ -259,6 +253,10 @@ class Gateway:
             call.operation = query_api.OPERATION
         else:
             call.operation = self._find(call.method, level, call.query, call.headers)
+
+    async def _retry(self, call: Call, why: StoreError) -> Reply:
+        await reconsider(call, self._store, why)
+        return await call.operation.handler(call, self._store)
 
     async def _record_failure(self, call: Call, why: Exception, waited_s: float) -> StoreError:
         """Count, log and audit a failed request. Returns the error that its client gets."""
@@ -463,14 +461,24 @@ def _new_call(scope: Scope, request_id: str) -> Call:
     return call
 
 
-def _attribute_changes(call: Call) -> None:
-    """Each request runs in a task of its own, so the context needs no reset."""
+def _prepare(call: Call) -> None:
+    """Attribute an authenticated request's changes to its caller, and screen its headers."""
+    # Each request runs in a task of its own, so the context needs no reset.
     principal = "anonymous" if call.caller is None else call.caller.key_id
     request_context.current.set(
         request_context.RequestContext(
             call.operation.name, principal, call.request_id, call.peer, "s3"
         )
     )
+    names = " ".join(call.headers)
+    if request_headers.OURS in names or refusals.PREFIX in names:
+        request_headers.drop_ours(call.headers)
+        refusals.refuse_headers(call)
+
+
+async def _charge(reply: Reply, body: bytes, method: str) -> None:
+    reply.length = len(body)
+    reply.body = await responses.charge(body, method) or body
 
 
 def _no_host(scope: Scope) -> str:

@@ -7,6 +7,8 @@ import subprocess
 import sys
 from itertools import count
 
+import pytest
+
 from tests.support.accounts import client_for
 from tests.support.local_store import SMALL, LocalStore, wait_for
 
@@ -87,6 +89,12 @@ class Disks:
     def thaw(self):
         while self._frozen:
             shell("fsfreeze", "--unfreeze", self._frozen.pop())
+
+
+def require_mounts():
+    may_mount = subprocess.run(["unshare", "--mount", "true"], check=False).returncode == 0
+    if not (may_mount and os.path.exists("/dev/loop-control")):
+        pytest.skip("needs the right to mount file systems")
 
 
 def in_mount_namespace(module, *arguments):

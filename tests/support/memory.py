@@ -2,10 +2,10 @@
 
 import asyncio
 from contextlib import contextmanager
-from unittest.mock import patch
+from unittest.mock import Mock, patch
 
 from objstore_core.base.config import config
-from objstore_core.base.io import budget
+from objstore_core.base.io import bridge, budget, responses
 
 
 @contextmanager
@@ -13,6 +13,22 @@ def budget_of(size_bytes, loop=None):
     made = budget.Budget(size_bytes, config())
     with patch.dict(budget._budgets, {loop or asyncio.get_running_loop(): made}):
         yield made
+
+
+@contextmanager
+def without_memory(has_disk):
+    """Uses up the budget of the bridge's loop. Yields a mock that counts the spooled responses."""
+    disk = Mock(total=1 << 30, free=has_disk << 40)
+    with (
+        budget_of(48 << 20, bridge.loop()) as made,
+        patch.object(responses, "shutil", Mock(disk_usage=lambda _: disk)),
+        patch.object(responses, "Spool", wraps=responses.Spool) as spools,
+    ):
+        others = [pool.try_take(pool.size) for pool in (made.reads, made.transfers)]
+        yield spools
+        for one in others:
+            one.release()
+        assert is_whole(made)
 
 
 def is_whole(made):

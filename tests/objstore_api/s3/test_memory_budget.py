@@ -14,6 +14,7 @@ import pytest
 
 from benchmarks.client import UNSIGNED, Access, Signer
 from objects.ingest import spool, upload
+from objects.services.batches import archives
 from objects.values.draft import Draft
 from objstore_api.s3.gateway import Gateway
 from objstore_api.s3.http.acceptor import Acceptor
@@ -23,7 +24,7 @@ from objstore_core.base.io import bridge, responses, transfers
 from objstore_core.base.io.streams import Whole
 from objstore_core.base.names import new_id
 from objstore_core.base.observability import metrics
-from tests.support.memory import budget_of, is_whole, until
+from tests.support.memory import budget_of, is_whole, until, without_memory
 
 MIB = 1 << 20
 CONTENT = random.Random(1).randbytes(9 * MIB + 12_345)
@@ -302,3 +303,37 @@ def test_a_listing_without_memory_is_sent_from_a_file_or_refused(run, monkeypatc
             one.release()
 
     run(scenario)
+
+
+def test_an_archive_writes_no_more_entries_at_once_than_it_is_charged_for(run, monkeypatch):
+    archive, seen = b"", []
+    for number in range(12):
+        entry = tarfile.TarInfo(str(number))
+        entry.size = MIB
+        archive += entry.tobuf() + CONTENT[:MIB]
+
+    async def scenario(port):
+        async def put(unpacking, key, *_):
+            seen.append((len(unpacking._writes), port.budget.transfers.used))
+
+        monkeypatch.setattr(archives._Unpacking, "_put", put)
+        headers = [("x-amz-meta-snowball-auto-extract", "true")]
+        assert b" 200 " in await port.put("all.tar", archive + bytes(1024), headers=headers)
+
+    run(scenario)
+    assert len(seen) == 12
+    assert all(entries <= 4 and charged >= 10 * MIB for entries, charged in seen)
+
+
+@pytest.mark.parametrize("has_disk", [True, False])
+def test_swift_sends_a_listing_from_a_file_or_refuses_it(api, bucket, has_disk):
+    for number in range(66):
+        api.s3("PUT", f"/{bucket}/{number:01000}")
+    expected = api.swift("GET", f"/{bucket}", expect=200).body
+
+    with without_memory(has_disk) as spools:
+        response = api.swift("GET", f"/{bucket}", expect=200 if has_disk else 503)
+
+    assert spools.call_count == has_disk
+    assert (response.body == expected) == has_disk
+    assert int(response["content-length"]) == len(response.body)

@@ -2,6 +2,7 @@
 
 import asyncio
 import base64
+import hashlib
 import json
 import random
 import threading
@@ -9,6 +10,7 @@ from contextlib import ExitStack, closing
 from dataclasses import replace
 from datetime import timedelta
 from functools import partial
+from types import SimpleNamespace
 
 import msgspec
 import pytest
@@ -18,6 +20,7 @@ from django.db.models import F
 from objects.models import Upload
 from objstore_core.base import config as configuration
 from objstore_core.base.errors import InvalidRequest
+from objstore_core.base.io import transfers
 from objstore_core.base.io.streams import Whole
 from objstore_core.jobs.step import GiveUp, NotYet
 from objstore_core.tenants.models import AccountUser
@@ -42,6 +45,7 @@ from tests.support.in_process.replicating import (
     shrink_pieces,
     versions,
 )
+from tests.support.memory import budget_of
 from tests.support.repository import REPOSITORY
 from workers.handlers.replicas.replicate import replicate
 from workers.handlers.replicas.replication_verify import replication_verify
@@ -249,6 +253,16 @@ def test_the_golden_requests_are_written_and_accepted(api, s3, target, name):
         content = Whole(body[start : start + manifest.request_bytes])
         assert asyncio.run(encoded(manifest, content)) == body
     assert read(s3, target, "k") == b"0123456789abcdef" * GOLDEN[name]["repeats"]
+
+
+async def test_a_piece_is_charged_for_the_blocks_that_it_gathers(monkeypatch):
+    manifest = SimpleNamespace(piece=object(), request_bytes=3 * framing.BLOCK_BYTES)
+    monkeypatch.setattr(framing, "parse_manifest", lambda _: manifest)
+    body = Whole(bytes(framing.length(b"", manifest)))
+
+    with budget_of(48 << 20) as budget, closing(transfers.Transfer(None, None)):
+        await framing.decode(body, hashlib.sha256().hexdigest())
+        assert budget.transfers.used > 2 * framing.BLOCK_BYTES
 
 
 async def encoded(manifest, content):
