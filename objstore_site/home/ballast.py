@@ -2,31 +2,46 @@
 
 from __future__ import annotations
 
-import os
 import shutil
 from contextlib import suppress
 from pathlib import Path
 
-from objstore_core.base.io.ballast import FILE, SLICE_BYTES, grow, release_slice
+from objstore_core.base.io.ballast import (
+    FILE,
+    SLICE_BYTES,
+    START_INODES,
+    grow,
+    hold_inodes,
+    release_all,
+    release_inodes,
+    release_slice,
+)
 
 # Two WAL segments, and as much again for logs and table pages.
 SIZE_BYTES = 64 << 20
 _SMALL_DISK_BYTES = 4 << 30  # gets half of it
 # A WAL segment and some pages.
 _WORKING_BYTES = 24 << 20
+# A start may have to create the database again.
+_START_BYTES = 4 * SIZE_BYTES
+_INODES, _WORKING_INODES = 2 * START_INODES, 16
 
 
 def keep(home: Path) -> None:
     """Create the file, and fill it with what a start can spare."""
     with suppress(OSError):
         (home / FILE).touch()
-    refill(home, leave_bytes=4 * SIZE_BYTES)
+    refill(home, leave_bytes=_START_BYTES, leave_inodes=_INODES)
 
 
-def refill(home: Path, leave_bytes: int = 2 * SLICE_BYTES) -> None:
+def refill(
+    home: Path, leave_bytes: int = 2 * SLICE_BYTES, leave_inodes: int = _WORKING_INODES
+) -> None:
     """Take free space back before another program does. A home without the file gets none."""
     with suppress(OSError):
         held_bytes, disk = (home / FILE).stat().st_size, shutil.disk_usage(home)
+        if disk.free >= leave_bytes:
+            hold_inodes(home, _INODES, leave_inodes)
         wanted_bytes = SIZE_BYTES // 2 if disk.total < _SMALL_DISK_BYTES else SIZE_BYTES
         if (slices := min(wanted_bytes - held_bytes, disk.free - leave_bytes) // SLICE_BYTES) > 0:
             grow(home, slices * SLICE_BYTES)
@@ -34,6 +49,7 @@ def refill(home: Path, leave_bytes: int = 2 * SLICE_BYTES) -> None:
 
 def tend(home: Path) -> None:
     """While the store runs: keep a little free for jobs, but most for requests and restarts."""
+    release_inodes(home, until_free=_WORKING_INODES // 2, keep=START_INODES)
     with suppress(OSError):
         if shutil.disk_usage(home).free < SLICE_BYTES // 2:
             release_slice(home, keep_bytes=_WORKING_BYTES)
@@ -43,6 +59,7 @@ def tend(home: Path) -> None:
 
 def release_if_needed(home: Path) -> None:
     """Free all of it if the disk is nearly full."""
+    release_inodes(home, until_free=_INODES)
     with suppress(OSError):
-        if shutil.disk_usage(home).free < SIZE_BYTES:
-            os.truncate(home / FILE, 0)
+        if shutil.disk_usage(home).free < _START_BYTES:
+            release_all(home)

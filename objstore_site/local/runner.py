@@ -268,7 +268,7 @@ class Runner:
             with suppress(OSError):
                 self.servers.stop()
                 forget_servers(self.home.path)
-        ballast.refill(self.home.path, leave_bytes=0)
+        ballast.refill(self.home.path, leave_bytes=0, leave_inodes=0)
         # Nothing of ours may stay, whatever became of its parent.
         marks.end_marked(self.home.path, grace_s=ORPHANS_GRACE_S)
         if had_children:

@@ -19,6 +19,7 @@ Buffers = Sequence[bytes | bytearray | memoryview]
 _libc = ctypes.CDLL(None, use_errno=True)
 NO_INODES = "Its file system has run out of inodes."
 _RESERVED_INODES, _BYTES_PER_LAST_INODE = 256, 512 << 10
+_LAST_INODES = 32  # for the journal's changes and the database
 _KEEP_SIZE = 1
 _SYNC_FILE_RANGE_WRITE = 2
 # AT_FDCWD: paths that are absolute anyway.
@@ -146,6 +147,12 @@ class Disk:
         """Size of the file system and what an ordinary user may still take, in bytes."""
         found = os.fstatvfs(fd)
         return found.f_blocks * found.f_frsize, available_bytes(found)
+
+    def room_with_last_inodes(self, fd: int) -> int:
+        """What work that frees inodes may take while they are short; otherwise 0."""
+        found = os.fstatvfs(fd)
+        has_some = lacks_inodes(found) and found.f_favail >= _LAST_INODES
+        return found.f_bavail * found.f_frsize if has_some else 0
 
     def mkdir(self, path: str, *, root: int) -> None:
         os.mkdir(path, 0o700, dir_fd=root)

@@ -33,6 +33,7 @@ from storage_nodes.formats.shard_name import BackupName, FileName, JournalName, 
 from storage_nodes.node import listing, write_test
 from storage_nodes.node.disk import OUT_OF_SPACE, SHORT_OF_SOMETHING, Disk, OwnedFd, SyncFailed
 from storage_nodes.node.drafts import Drafts, OpenFile
+from storage_nodes.node.drive_ballast import DriveBallast
 from storage_nodes.node.fence import Fence
 from storage_nodes.node.folders import Folders
 from storage_nodes.node.history_mark import HistoryMark, Mark
@@ -82,10 +83,14 @@ class DriveLimits:
         """
         kept = drive_reserve(size_bytes, self.reserve_fraction, self.reserve_bytes)
         if isinstance(name, JournalName):
-            return 0 if name.kind == "jrn" or purpose == "moved" else kept // 2
+            return 0 if _may_take_all(name, purpose) else kept // 2
         if purpose == "moved":
             return min(kept * 3 // 4, max(kept // 4, kept - _ROOM_TO_MOVE))
         return kept
+
+
+def _may_take_all(name: FileName, purpose: Purpose) -> bool:
+    return isinstance(name, JournalName) and (name.kind == "jrn" or purpose == "moved")
 
 
 class Drive:
@@ -102,6 +107,7 @@ class Drive:
         limits: DriveLimits,
         verify: Callable[[], None],
         volume: Volume | None = None,
+        has_ballast: bool = False,
     ) -> None:
         self.identity = identity
         self.disk = disk
@@ -120,6 +126,7 @@ class Drive:
         self.device = volume.device if volume else os.fstat(root.fd).st_dev
         self.disks = volume.disks if volume else ()
         self._promised = PromisedSpace()
+        self._ballast = DriveBallast(root) if has_ballast else None
         self._write_test_at: float | None = 0.0
 
     # -- writing ------------------------------------------------------------------------------
@@ -129,6 +136,8 @@ class Drive:
     ) -> OpenFile:
         """A new file with its header; a 'pack' is published, durably, before this returns."""
         with self._guard("create"), self._folders.pinned(name.folder):
+            if self._ballast and _may_take_all(name, purpose):
+                self._ballast.release_if_needed()
             self._make_room(max(size_bytes or 0, len(header), 1), name, purpose)
             file = self._drafts.new(name, self._page.presence)
             file.purpose = purpose
@@ -181,6 +190,8 @@ class Drive:
                 self.disk.trim(file.fd.fd, size_bytes)
         self._promised.discard(file.fd)
         self._drafts.discard(file)
+        if self._ballast and _may_take_all(file.name, file.purpose) and not self.fence.is_up:
+            self._ballast.refill(may_be_in_use=False)
 
     def descriptor(self, file: OpenFile) -> int:
         """A read-write descriptor for another process, opened anew."""
@@ -248,7 +259,7 @@ class Drive:
         with self._guard("trash"), self._folders.pinned(name.folder):
             if not isinstance(name, BackupName):
                 self._check_removable()
-                return self.trash_bin.put(name, is_replaced=is_replaced)
+                return self._with_ballast(lambda: self.trash_bin.put(name, is_replaced=is_replaced))
             # In the trash, an expired backup would displace the shards that newer ones need.
             try:
                 self.disk.unlink(name.path, root=self._root.fd)
@@ -269,6 +280,8 @@ class Drive:
         """Enforce age and size. `sharers` drives of this node live on the same file system."""
         with self._guard("trash"):
             self.trash_bin.measure()
+            if self._ballast:
+                self._ballast.refill(may_be_in_use=True)
             if not self.history.may_remove:
                 return
             self.trash_bin.unlink_older(self._limits.trash_s, trusts_downtime=False)
@@ -286,7 +299,12 @@ class Drive:
         if not may_remove:
             self.history.hold()  # even if the mark cannot be written
         with self._guard("mark"):
-            return self.history.advance(seen, new, may_remove=may_remove)
+            return self._with_ballast(
+                lambda: self.history.advance(seen, new, may_remove=may_remove)
+            )
+
+    def _with_ballast(self, work: Callable[[], bool]) -> bool:
+        return self._ballast.lend_to(work) if self._ballast else work()
 
     def _check_removable(self) -> None:
         if not self.history.may_remove:
@@ -387,6 +405,8 @@ class Drive:
     def _lacking(self, size_bytes: int, name: FileName, purpose: Purpose) -> int:
         """How much has to go before that file may have so much more."""
         size, available = self.disk.room(self._root.fd)
+        if purpose == "moved" or isinstance(name, JournalName):
+            available = self.disk.room_with_last_inodes(self._root.fd) or available
         available -= self._promised.unwritten_bytes()
         return size_bytes - (available - self._limits.reserve(size, name, purpose))
 

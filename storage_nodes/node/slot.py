@@ -295,6 +295,7 @@ class Slot:
         house = self._house
 
         def build() -> Drive:
+            found = volume.describe(self.path)
             return Drive(
                 identity,
                 root,
@@ -303,7 +304,9 @@ class Slot:
                 fence=fence,
                 limits=house.limits,
                 verify=self.verify,
-                volume=volume.describe(self.path),
+                volume=found,
+                # The home directory has a ballast of its own.
+                has_ballast=found.device != volume.describe(house.state).device,
             )
 
         try:

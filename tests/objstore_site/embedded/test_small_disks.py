@@ -2,6 +2,7 @@
 
 import os
 import shutil
+from types import SimpleNamespace
 
 import pytest
 
@@ -87,3 +88,29 @@ def test_the_ballast_is_written_where_fallocate_reserves_nothing(tmp_path, share
     ballast.keep(tmp_path)
 
     assert shared.file.stat().st_blocks * 512 >= shared.file.stat().st_size == 32 << 20
+
+
+def test_a_start_that_may_have_to_create_the_database_gets_the_ballast(tmp_path, shared):
+    ballast.keep(tmp_path)
+    shared.usable = 100 << 20
+
+    Home(tmp_path).prepare()
+    ballast.keep(tmp_path)
+
+    assert shared.free == 100 << 20
+
+
+def test_inodes_are_held_for_the_journal_and_for_restarts(tmp_path, shared, monkeypatch):
+    def statvfs(_):
+        held = len(list(tmp_path.glob("run/inodes/*")))
+        return SimpleNamespace(f_files=10_000, f_favail=usable - held)
+
+    usable, seen = 1000, []
+    monkeypatch.setattr(os, "statvfs", statvfs)
+    ballast.keep(tmp_path)
+    for step in [ballast.tend] * 20 + [ballast.release_if_needed]:
+        usable -= statvfs(tmp_path).f_favail
+        step(tmp_path)
+        seen.append(statvfs(tmp_path).f_favail)
+
+    assert (seen[0], seen[-2], seen[-1]) == (8, 0, 64)

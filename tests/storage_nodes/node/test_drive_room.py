@@ -2,7 +2,10 @@
 
 import errno
 import os
+import shutil
+from dataclasses import replace
 from pathlib import Path
+from types import SimpleNamespace
 from uuid import UUID
 
 import pytest
@@ -11,6 +14,7 @@ from objstore_core.base.errors import DriveFull
 from storage_nodes.formats.shard_name import JournalName, ShardName
 from storage_nodes.node.disk import Disk
 from storage_nodes.node.drive import DriveLimits
+from storage_nodes.volumes import volume
 from tests.support.disks import DriveOnDisk, TestDisk
 from tests.support.nodes import files_below
 
@@ -149,3 +153,49 @@ def test_removing_works_on_a_full_drive(on_disk: DriveOnDisk, disk: TestDisk) ->
 
     assert on_disk.drive.trash(NAME)
     assert on_disk.drive.empty_trash(0) == 1
+
+
+def test_compaction_and_snapshots_may_use_the_last_inodes(tmp_path, monkeypatch):
+    limits = DriveLimits(reserve_fraction=0, reserve_bytes=2 << 30, trash_s=1e9, trash_fraction=1)
+    on_disk = DriveOnDisk(tmp_path, limits=limits)
+    found = os.statvfs_result((4096, 4096, 1 << 24, 1 << 23, 1 << 23, 9999, 200, 200, 0, 255))
+    monkeypatch.setattr(os, "fstatvfs", lambda _: found)
+
+    on_disk.drive.create(NAME, "moved", 400, b"")
+    on_disk.drive.create(JournalName(1, 7, "snap"), "shard", 400, b"")
+    with pytest.raises(DriveFull):
+        on_disk.drive.create(NAME, "shard", 400, b"")
+    on_disk.close()
+
+
+def test_a_drive_on_its_own_disk_lends_its_ballast_only_to_free_space(tmp_path, monkeypatch):
+    real = volume.describe(tmp_path)
+    monkeypatch.setattr(volume, "describe", lambda path: replace(real, device=hash(path)))
+    on_disk = DriveOnDisk(tmp_path)
+    on_disk.drive.tend_trash(1)
+    on_disk.publish(NAME)
+    on_disk.restart()
+
+    def disk_usage(_=None):
+        return SimpleNamespace(free=(8 << 20) - (on_disk.path / "tmp/run/ballast").stat().st_size)
+
+    monkeypatch.setattr(shutil, "disk_usage", disk_usage)
+    on_disk.drive.create(NAME, "moved", None, b"")
+    assert disk_usage().free == 0
+
+    file = on_disk.drive.create(JournalName(1, 7, "jrn"), "shard", None, b"")
+    on_disk.drive.tend_trash(1)
+    assert disk_usage().free == 8 << 20
+
+    on_disk.drive.publish(file)
+    assert disk_usage().free == 0
+
+    def rename(*paths, root):
+        if not disk_usage().free:
+            raise OSError(errno.ENOSPC, "The directory cannot grow")
+        Disk().rename(*paths, root=root)
+
+    monkeypatch.setattr(on_disk.disk, "rename", rename)
+    assert on_disk.drive.trash(NAME)
+    assert disk_usage().free == 0
+    on_disk.close()
