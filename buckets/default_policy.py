@@ -84,6 +84,14 @@ def start_over(name: str, *, actor: str) -> None:
         DefaultPolicy.objects.update(first_policy=name)
 
 
+def choose_while_unused(*, actor: str) -> None:
+    """Choose for all registered drives as if the store had begun with them, unless it is in use."""
+    with _changing() as row:
+        if row.source == Source.AUTOMATIC and not Bucket.objects.exists():
+            policy_record.choose(actor=actor)
+            DefaultPolicy.objects.update(first_policy="")
+
+
 def _refuse_if_configured(row: DefaultPolicy) -> None:
     if stored.is_configured() or row.source == Source.SETTING:
         raise InvalidRequest(

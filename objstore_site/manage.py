@@ -36,6 +36,7 @@ WITHOUT_DATABASE = {
     "init",
     "join",
     "set-address",
+    "unit",
     "settings",
     "recover",
     "members",

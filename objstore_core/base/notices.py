@@ -14,6 +14,8 @@ from objstore_core.base.io.files import replace_durably
 START, RECOVERY, KEYS, COPY = "start", "recovery", "keys", "copy"
 # What a cluster does about its damaged primary.
 DAMAGE = "damage"
+# For which other hosts a start waits.
+WAITING = "waiting"
 # In `run`. It tells the runner that this host refuses requests because its database is outdated.
 OUTDATED_FILE = "outdated"
 # In `run`. It tells the runner that a check has found damage in the database.
@@ -59,7 +61,7 @@ def signal_damage(home: Path) -> None:
 def read(home: Path) -> dict[str, Notice]:
     """The current notices by topic."""
     found = {}
-    for topic in (START, RECOVERY, DAMAGE, KEYS, COPY):
+    for topic in (START, WAITING, RECOVERY, DAMAGE, KEYS, COPY):
         with suppress(OSError, ValueError, TypeError):
             found[topic] = Notice(**json.loads((home / "run" / f"{topic}.notice").read_bytes()))
     return found

@@ -5,6 +5,7 @@ from __future__ import annotations
 import asyncio
 import socket
 from contextlib import suppress
+from importlib import import_module
 
 import aiohttp
 import msgspec
@@ -112,6 +113,10 @@ async def _serve(site: Site) -> None:
             tasks.create_task(agent.watch())
             tasks.create_task(agent.watch_for_damage())
             tasks.create_task(agent.keep_members_safe())
+            if site.config.cluster.listed_as and site.config.cluster.secret:
+                # By name: hosts that joined by token need nothing of what it loads.
+                responder = import_module("objstore_site.discovery.responder")
+                tasks.create_task(responder.serve(site.config))
             if not site.has_own_redis:
                 await agent.relay.listen(site.relay_socket)
                 tasks.create_task(agent.follow_redis())

@@ -118,5 +118,10 @@ def write(home: Path, rotation: Rotation) -> None:
     replace_durably(_file(home), f"{text}\n")
 
 
+def forget(home: Path) -> None:
+    """For a host whose cluster has finished the rotation without it."""
+    _file(home).unlink(missing_ok=True)
+
+
 def _file(home: Path) -> Path:
     return home / "keys" / "rotation.json"

@@ -27,6 +27,7 @@ from objstore_site.failover import (
     data_directory,
     etcd_stop,
     etcd_versions,
+    founding,
     members,
     rotation,
     strictness,
@@ -191,6 +192,10 @@ class ClusterServers:
         if busy and not self._failure():
             return f"a primary database. {' '.join(busy)}"
         return self._failure() or f"a primary database{f'; no answer from {names}' if down else ''}"
+
+    def waiting_for_hosts(self) -> str:
+        """What keeps a new cluster from serving; empty if nothing does."""
+        return founding.waiting_for(self.site)
 
     def _follow_rotation(self) -> None:
         """Restart what has read the password or the certificates. PostgreSQL keeps running."""

@@ -122,6 +122,11 @@ class Home:
         sockets.choose(self.path)
         database_path.finish_exchange(self.database_entry)
 
+    def unlock(self) -> None:
+        """Undo `lock`."""
+        os.close(self._lock)
+        self._lock = -1
+
     def sockets(self) -> Path:
         """The directory of the Unix sockets: `run`, or a temporary one."""
         return sockets.directory(self.path)

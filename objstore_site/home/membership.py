@@ -17,6 +17,8 @@ from objstore_site.system.network import bracketed
 
 POSTGRES_PORT, REDIS_PORT = 5432, 6379
 FIRST_NODE = "node-1"
+# It exists while a new cluster waits for its listed hosts.
+FOUNDING_FILE = "keys/founding"
 # The second version is for high availability, and keeps earlier releases from starting the host.
 _VERSION, HA_VERSION = 1, 2
 _EMBEDDED_URL = re.compile(

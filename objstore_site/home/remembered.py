@@ -35,7 +35,8 @@ _SHARED = (
 _NEVER_KEPT = (
     "home", "database.url", "database.hosts_file", "redis.url", "nodes.tls",
     "coding.default_policy", "cluster.access_key", "cluster.secret_key", "cluster.admin_password",
-    "coding.compression", "logs.level", "console.debug", "proof.*",
+    "coding.compression", "logs.level", "console.debug", "proof.*", "cluster.id", "cluster.secret",
+    "cluster.listed_*",
 )  # fmt: skip
 
 

@@ -10,6 +10,7 @@ import socket
 from collections.abc import Sequence
 from dataclasses import replace
 from pathlib import Path
+from typing import Any
 
 import msgspec
 import urllib3
@@ -97,8 +98,18 @@ def issue_token(config: Config, node_address: str | None) -> str:
             " cluster rotate-password` again."
         )
     secret = secrets.token_bytes(32)
-    invitation: dict[str, object] = {
-        "keys": {name: file.read_text() for name, file in _key_files(config).items()},
+    invitation = invitation_of(config, host)
+    sealed = _cipher(secret).encrypt(_NONCE, json.dumps(invitation).encode(), None)
+    state = config.home / "nodes" / membership.node_name(config.home)
+    invitations.leave(state, _name(secret), sealed.hex())
+    scheme, place = node_address.split("://")
+    return f"{secret.hex()}@{place}{'/tls' if scheme == 'https' else ''}"
+
+
+def invitation_of(config: Config, host: Membership) -> dict[str, Any]:
+    """The keys and addresses that a joining host needs."""
+    invitation: dict[str, Any] = {
+        "keys": {name: file.read_text() for name, file in key_files(config).items()},
         "database_url": host.shared_database_url,
         "redis_url": host.shared_redis_url,
         "authority": host.authority,
@@ -110,11 +121,7 @@ def issue_token(config: Config, node_address: str | None) -> str:
         servers = urls.direct(Site(config, host), roster)
         invitation |= {"database_url": servers.database_url, "redis_url": servers.redis_url}
         invitation |= {"password": host.password, "own_redis_url": host.redis_url}
-    sealed = _cipher(secret).encrypt(_NONCE, json.dumps(invitation).encode(), None)
-    state = config.home / "nodes" / membership.node_name(config.home)
-    invitations.leave(state, _name(secret), sealed.hex())
-    scheme, place = node_address.split("://")
-    return f"{secret.hex()}@{place}{'/tls' if scheme == 'https' else ''}"
+    return invitation
 
 
 def join(
@@ -124,7 +131,7 @@ def join(
     match = _TOKEN.fullmatch(token.strip())
     if match is None or not 0 < int(match[3]) < 65536:
         raise ConfigurationError("That is not a token. Get one with `objstore cluster token`.")
-    home, files, known = Home(config.home), _key_files(config), membership.read(config.home)
+    home, files, known = Home(config.home), key_files(config), membership.read(config.home)
     is_interrupted = known is not None and known.node and not files["node"].exists()
     if not is_interrupted and (
         known or has_files(home.database) or files["node"].exists() or files["master"].exists()
@@ -142,11 +149,30 @@ def join(
     home.prepare()
     node = f"{'https' if match[4] else 'http'}://{match[2]}:{match[3]}"
     invitation = json.loads(_fetch(bytes.fromhex(match[1]), node))
+    made = membership_of(invitation, address, zone, known.node if known else new_name())
+    # First, so that an interrupted join cannot start as a cluster of its own.
+    membership.write(config.home, made)
+    if "roster" in invitation:
+        rosters.write(config.home, msgspec.convert(invitation["roster"], rosters.Roster))
+    remember_drives(config.home, paths)
+    for name, file in files.items():
+        file.parent.mkdir(mode=0o700, parents=True, exist_ok=True)
+        replace_durably(file, invitation["keys"][name])
+    return made
+
+
+def new_name() -> str:
+    """A name for this host that no other has had."""
     label = re.sub(r"[^a-z0-9-]", "-", socket.gethostname().partition(".")[0].lower())[:16]
+    return f"{label}-{secrets.token_hex(3)}"
+
+
+def membership_of(invitation: dict[str, Any], address: str, zone: str, node: str) -> Membership:
+    """The record of the host that accepts the invitation."""
     made = Membership(
         address=address,
         zone=zone,
-        node=known.node if known else f"{label}-{secrets.token_hex(3)}",
+        node=node,
         database_url=invitation["database_url"],
         redis_url=invitation["redis_url"],
         authority=invitation["authority"],
@@ -158,14 +184,6 @@ def join(
             database_url="",
             redis_url=invitation["own_redis_url"],
         ).for_ha()
-    # First, so that an interrupted join cannot start as a cluster of its own.
-    membership.write(config.home, made)
-    if "roster" in invitation:
-        rosters.write(config.home, msgspec.convert(invitation["roster"], rosters.Roster))
-    remember_drives(config.home, paths)
-    for name, file in files.items():
-        file.parent.mkdir(mode=0o700, parents=True, exist_ok=True)
-        replace_durably(file, invitation["keys"][name])
     return made
 
 
@@ -190,7 +208,7 @@ def _fetch(secret: bytes, node: str) -> bytes:
         raise ConfigurationError(f"{node} is not the host that issued the token.") from None
 
 
-def _key_files(config: Config) -> dict[str, Path]:
+def key_files(config: Config) -> dict[str, Path]:
     """The node key is last: once it is written, a join is complete."""
     return {
         "master": config.crypto.master_key_file,

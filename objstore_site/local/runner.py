@@ -114,7 +114,11 @@ class Runner:
         if ended := marks.end_marked(self.home.path, grace_s=ORPHANS_GRACE_S):
             self.terminal.say(f"Stopped processes left over from an earlier run: {len(ended)}.")
         run_files.discard_damaged(self.home.path)
-        for topic in (notices.START, *(() if self.cluster else (notices.RECOVERY,))):
+        for topic in (
+            notices.START,
+            notices.WAITING,
+            *(() if self.cluster else (notices.RECOVERY,)),
+        ):
             notices.post(self.home.path, topic, None)
         refuse_taken_ports(self.config)
         if given is not None:

@@ -91,6 +91,9 @@ class Start:
             case Step.JOIN_CLUSTER:
                 assert self._cluster is not None
                 self._join_cluster(self._cluster)
+            case Step.AWAIT_HOSTS:
+                assert self._cluster is not None
+                self._wait_for_hosts(self._cluster)
             case Step.START_SERVERS:
                 self._start_servers()
             case Step.WAIT_FOR_DRIVE:
@@ -138,6 +141,18 @@ class Start:
             supervisor.sleep(0.2)
             supervisor.restart_dead()
         self._announce_servers()
+
+    def _wait_for_hosts(self, cluster: ClusterServers) -> None:
+        last, report_at = "", 0.0
+        while awaited := cluster.waiting_for_hosts():
+            if awaited != last or monotonic() > report_at:
+                last, report_at = awaited, monotonic() + REPORT_EVERY_S
+                self._terminal.step("cluster", f"waiting for {awaited}")
+                notice = notices.Notice(f"This host is waiting for {awaited}.")
+                notices.post(self._home.path, notices.WAITING, notice)
+            self._supervisor.sleep(0.5)
+            self._supervisor.restart_dead()
+        notices.post(self._home.path, notices.WAITING, None)
 
     def _offer_drives_to_recovery(self, cluster: ClusterServers) -> None:
         """Ends with `RestartNeeded` when the recovery is over."""

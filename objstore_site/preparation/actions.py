@@ -114,6 +114,8 @@ class Actions:
                 host.release_jobs(config)
             case Step.SAVE:
                 host.save(config, facts.invocation.certificates)
+            case Step.FINISH_FOUNDING:
+                self._provisioning.finish_founding()
             case Step.DECLARE:
                 self._provisioning.declare()
             case _:

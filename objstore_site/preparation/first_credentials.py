@@ -74,6 +74,14 @@ def first_key(current: Config, known: dict[str, str]) -> tuple[str, str]:
     return (served.access_key, served.secret_key) if served else ("", "")
 
 
+def is_applied(current: Config) -> bool:
+    """Whether the store has the root key that this host was given, if any."""
+    given = current.cluster
+    key = AccessKey.objects.filter(pk=given.access_key).first()
+    served = keys.present(key.user, key.pk) if key else None
+    return not given.access_key or (served is not None and served.secret_key == given.secret_key)
+
+
 def _former_key(known: dict[str, str]) -> str | None:
     """In a namespace, the key in the file may be another cell's, which is not ours to replace."""
     if given := known.get("given_access_key"):

@@ -36,7 +36,8 @@ def register_nodes(config: Config, address: str, paths: Sequence[Path], *, actor
     layout = {1: list(paths)} if paths else _current_layout(config)
     _follow_moved_drives(paths or remembered_drives(config.home), config)
     layout = {number: _usable(drives, config) for number, drives in layout.items()}
-    for number, drives in layout.items():
+    is_reinstalled = bool(config.cluster.listed_as) and location.read(config.home) is None
+    for number, drives in () if is_reinstalled else layout.items():
         name = membership.node_name(config.home, number)
         added = probe.responsive(added_drives.read(config.home / "nodes" / name))
         if drives and registration.is_elsewhere(name, [*drives, *added]):
@@ -45,12 +46,13 @@ def register_nodes(config: Config, address: str, paths: Sequence[Path], *, actor
                 " it belongs to another home, use a separate database or add this node with"
                 " `objstore cluster join`."
             )
-    if paths:
+    if paths and not is_reinstalled:
         _refuse_omitted_drives(paths, config)
     present: list[int] = []
+    own_node = Node.objects.filter(name=membership.node_name(config.home))
     with transaction.atomic():
         is_new_store = not Drive.objects.exists()
-        is_joining = bool(host and host.node) and not Node.objects.filter(name=name).exists()
+        is_joining = bool(host and host.node) and not own_node.exists()
         for number, drives in layout.items():
             name = membership.node_name(config.home, number)
             present += registration.register_node(
@@ -61,7 +63,7 @@ def register_nodes(config: Config, address: str, paths: Sequence[Path], *, actor
                 drives=drives,
             ).drives.values()
         if is_joining:
-            own = list(Node.objects.filter(name=name))
+            own = list(own_node)
             # Drives whose data exists nowhere else stay listed, in case they can be mounted again.
             with suppress(InvalidRequest):
                 removal.give_up(removal.replaced_nodes(Site.of(config), own), actor=actor)

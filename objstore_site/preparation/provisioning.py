@@ -7,7 +7,7 @@ from importlib import import_module
 from pathlib import Path
 
 from buckets import extra_drives
-from buckets.default_policy import apply_setting, will_gain_redundancy
+from buckets.default_policy import apply_setting, choose_while_unused, will_gain_redundancy
 from objstore_core.base.config import Config
 from objstore_core.base.namespace import JOINED_FILE
 from objstore_core.jobs import instance, trusted_clock
@@ -18,6 +18,7 @@ from objstore_core.tenants.keyring import keyring
 from objstore_features.namespace.directory import tables
 from objstore_features.namespace.models import Namespace
 from objstore_site.cell.first_credentials import SHARED
+from objstore_site.failover import roster
 from objstore_site.home import credentials, membership
 from objstore_site.home.directory import Home
 from objstore_site.home.drives import present_drives
@@ -73,6 +74,17 @@ class Provisioning:
         if devices is not None and extra_drives.provide():
             devices = register_nodes(current, self._address, self._paths, actor=ACTOR)
         shared_settings.synchronize(current, actor=ACTOR)
+        self._describe_durability(devices)
+        self._prepare_credentials(current, home)
+
+    def finish_founding(self) -> None:
+        """Once all listed hosts have registered their drives."""
+        choose_while_unused(actor=ACTOR)
+        self._describe_durability(self._devices)
+        (self._config.home / membership.FOUNDING_FILE).unlink(missing_ok=True)
+
+    def _describe_durability(self, devices: list[int] | None) -> None:
+        home = Home(self._config.home)
         if devices is not None:
             home.durability.write_text(
                 describe_durability(
@@ -82,7 +94,6 @@ class Provisioning:
                     will_gain_redundancy=will_gain_redundancy(),
                 )
             )
-        self._prepare_credentials(current, home)
 
     def declare(self) -> None:
         """Create and change what the settings declare, unless the database is outdated."""
@@ -103,9 +114,10 @@ class Provisioning:
             enqueue(OWNERSHIP)  # until it has run, a snapshot of the stopped store could come first
 
     def _prepare_credentials(self, current: Config, home: Home) -> None:
-        if membership.has_joined(current.home):
-            self._warn(_unused(current, "the cluster's first host"))
-            return  # the first host keeps the first key and the admin's password
+        if not _keeps_credentials(current):
+            if not (current.cluster.listed_as and first_credentials.is_applied(current)):
+                self._warn(_unused(current, "the cluster's first host"))
+            return
         known = credentials.read(home.credentials)
         if (namespace := Namespace.objects.first()) is not None:
             tables.install()
@@ -130,6 +142,16 @@ class Provisioning:
     def _warn(self, lines: Iterable[str]) -> None:
         for line in lines:
             self._say(line)
+
+
+def _keeps_credentials(current: Config) -> bool:
+    """The first host does. Among listed hosts, the oldest takes over if that was removed."""
+    if not membership.has_joined(current.home):
+        return True
+    found = roster.read(current.home) if current.cluster.listed_as else None
+    if found is None or found.find(membership.FIRST_NODE):
+        return False
+    return found.hosts[0].name == membership.node_name(current.home)
 
 
 def _unused(current: Config, responsible: str) -> list[str]:

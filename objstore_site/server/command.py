@@ -9,7 +9,9 @@ import re
 import shlex
 import sys
 from collections.abc import Callable, Mapping, Sequence
+from importlib import import_module
 from pathlib import Path
+from typing import TYPE_CHECKING
 
 from objstore_core.base import notices
 from objstore_core.base.config import (
@@ -47,6 +49,9 @@ from objstore_site.supervision.terminal import Terminal
 from objstore_site.system.complaint import Complaint
 from storage_nodes.volumes import probe
 from storage_nodes.volumes.volume import Capabilities
+
+if TYPE_CHECKING:
+    from objstore_site.server.listed_hosts import ListedHost
 
 __all__ = ["build_parser", "configure", "main"]
 
@@ -103,9 +108,13 @@ def _configure(
 ) -> Invocation:
     minio = variables.gather(inherited)
     arguments, ours = _parse(argv, minio)
-    named = directories.expand(arguments.directories or minio.get("MINIO_VOLUMES", "").split())
+    volumes = arguments.directories or minio.get("MINIO_VOLUMES", "").split()
+    listed = _listed_host(volumes, arguments, minio, terminal)
+    named = listed.directories if listed else directories.expand(volumes)
     # Not OBJSTORE_HOME: the image sets that to a directory outside the volume.
     given_home = preview(ours).home if "OBJSTORE_HOME" in ours else None
+    if listed and not given_home:
+        given_home = listed.default_home(preview(ours).home)
     home, drives = directories.layout(named, given_home)
     ours["OBJSTORE_HOME"] = RawValue(path_text(home), "the directory")
     if is_filtered := shared_environment.should_filter(preview(ours)):
@@ -118,6 +127,13 @@ def _configure(
     recorded = location.newest([home, *responsive])
     certificates = _require_certificate(arguments, recorded)
     invocation = Invocation(command="server", drives=tuple(drives), certificates=certificates)
+    if listed:
+        listed.configure(drives)
+        if enter_volume is not None:
+            enter_volume(home, responsive)
+            enter_volume = None
+        volume.prepare(Home(home), (), is_filtered=is_filtered)
+        listed.enrol(drives, arguments.rejoin or "")
     facts = gather(config(), invocation)
     # What the volume allows depends on the user, which `enter_volume` may change.
     require_plan(facts.with_database(capabilities=Capabilities()) if enter_volume else facts)
@@ -139,6 +155,26 @@ def _configure(
     if not drives or (arguments.erasure_coding and not facts.invocation.drives):
         layout.choose(config(), wants_erasure_coding=arguments.erasure_coding)
     return invocation
+
+
+def _listed_host(
+    volumes: Sequence[str],
+    arguments: argparse.Namespace,
+    minio: Mapping[str, str],
+    terminal: Terminal,
+) -> ListedHost | None:
+    """None unless the volumes are URLs. Their port is the default of --address."""
+    if not any("://" in text for text in volumes):
+        if arguments.rejoin:
+            raise Complaint("--rejoin needs the URLs of a cluster's hosts.")
+        return None
+    address = arguments.address or minio.get("MINIO_ADDRESS", "")
+    # By name: a single store needs nothing of what it loads.
+    module = import_module("objstore_site.server.listed_hosts")
+    listed: ListedHost = module.ListedHost(volumes, address, terminal)
+    if listed.port and not address and "OBJSTORE_S3_PORT" not in environment():
+        apply_flags({"OBJSTORE_S3_PORT": RawValue(str(listed.port), "the URLs")})
+    return listed
 
 
 def _parse(
@@ -231,7 +267,7 @@ def _report_defaults(
     home = config().home
     if arguments.certs_dir and not config().tls.cert_file:
         terminal.complain(f"{arguments.certs_dir} has no certificate, so TLS is off.")
-    if not config().cluster.access_key:
+    if not (config().cluster.access_key or membership.has_joined(home)):
         terminal.complain(
             f"MINIO_ROOT_USER is not set; the root key is in {home}/credentials.json."
         )

@@ -25,21 +25,28 @@ _DRIVE_IDENTITY = "objstore.json"
 
 def expand(arguments: Sequence[str]) -> list[Path]:
     """The absolute paths that arguments such as `/mnt/disk{01...12}` stand for."""
+    paths = []
+    for text in expand_ranges(arguments, MAX_DIRECTORIES):
+        if "://" in text:
+            raise Complaint(f"{text} is a URL, and not a directory.")
+        paths.append(Path(os.path.abspath(os.path.expanduser(text))))
+    if not paths:
+        raise Complaint("Name a directory, as in `objstore server /data`, or set MINIO_VOLUMES.")
+    return paths
+
+
+def expand_ranges(arguments: Sequence[str], limit: int) -> list[str]:
+    """The arguments with each range counted out, to at most `limit` in all."""
     waiting = list(arguments)
-    paths: list[Path] = []
+    paths: list[str] = []
     while waiting:
         text = waiting.pop(0)
         if re.search("[\ud800-\udfff]", text):
             raise Complaint(f"The path {text!r} is not valid UTF-8.")
-        if "://" in text:
-            raise Complaint(
-                f"{text} is a drive on a host, but `objstore server` runs on one host. Build a"
-                " cluster with `objstore cluster init` and `objstore cluster join`."
-            )
         if match := _RANGE.search(text):
             first, last = int(match[1]), int(match[2])
-            if not 0 <= last - first < MAX_DIRECTORIES - len(paths) - len(waiting):
-                raise Complaint(f"{text} must count upwards, to {MAX_DIRECTORIES} drives at most.")
+            if not 0 <= last - first < limit - len(paths) - len(waiting):
+                raise Complaint(f"{text} must count upwards, to {limit} drives at most.")
             width = len(match[1]) if match[1].startswith("0") else 0
             waiting[:0] = [
                 f"{text[: match.start()]}{number:0{width}}{text[match.end() :]}"
@@ -48,9 +55,7 @@ def expand(arguments: Sequence[str]) -> list[Path]:
         elif not text.strip() or (_UNEXPANDED.search(text) and not os.path.isdir(text)):
             raise Complaint(f"{text!r} is not a directory, or a range such as /data{{1...4}}.")
         else:
-            paths.append(Path(os.path.abspath(os.path.expanduser(text))))
-    if not paths:
-        raise Complaint("Name a directory, as in `objstore server /data`, or set MINIO_VOLUMES.")
+            paths.append(text)
     return paths
 
 

@@ -42,7 +42,8 @@ def build_parser() -> argparse.ArgumentParser:
         "directories",
         nargs="*",
         metavar="DIR",
-        help="The data directories; default: MINIO_VOLUMES.",
+        help="The data directories, or those of all hosts as http://host{1...4}/data; default:"
+        " MINIO_VOLUMES.",
     )
     add("--address", help="[HOST]:PORT of S3; default: :9000.")
     add("--console-address", help="[HOST]:PORT of the console; default: :9001, or a free port.")
@@ -53,6 +54,7 @@ def build_parser() -> argparse.ArgumentParser:
         action="store_true",
         help="Keep twelve drives in a single DIR instead of one, so that damage is repaired.",
     )
+    add("--rejoin", metavar="NAME", help="Let this emptied host take the address of a removed one.")
     add("--config-dir", "-C", type=Path, help="Its subdirectory certs is the default --certs-dir.")
     add(
         "--sftp",

@@ -194,4 +194,8 @@ def _is_on_new_disk(home: Path, path: Path, before: Position | None) -> bool:
             return not os.path.exists(path.parent) or volume.entries(path.parent) <= {contents.HOME}
     if path.is_relative_to(home) and not os.path.lexists(path) and location.read(home) is None:
         return True
+    # A listed host that has lost everything has no record of its disks. Nor had its first start.
+    is_unrecorded = before is None and path.name == contents.DRIVE and location.read(home) is None
+    if is_unrecorded and membership.read(home) and not os.path.lexists(path):
+        return not mounts.missing_from_fstab(path)
     return mounts.is_on_empty_disk(path, before)

@@ -39,6 +39,9 @@ class HomeFacts:
     is_new: bool = False
     is_running: bool = False
     is_cluster_member: bool = False
+    is_founding: bool = False
+    # The cluster that the command names, if this home does not belong to it.
+    missed_cluster: str = ""
     # The mount point at which its disk is missing.
     unmounted_at: str = ""
     moved_from: Path | None = None

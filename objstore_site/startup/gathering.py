@@ -25,6 +25,7 @@ from objstore_site.startup.facts import (
     Server,
 )
 from objstore_site.system import privileges
+from storage_nodes.node.identity import IDENTITY
 from storage_nodes.volumes import mounts, volume
 
 
@@ -42,6 +43,8 @@ def gather(config: Config, invocation: Invocation) -> Facts:
             path=home.path,
             is_new=location.read(home.path) is None,
             is_cluster_member=membership.read(home.path) is not None,
+            is_founding=os.path.exists(home.path / membership.FOUNDING_FILE),
+            missed_cluster=_missed_cluster(config, present),
             unmounted_at=_missing_mount(home.path, here),
             moved_from=relocation.former if relocation else None,
             disputed_drives=relocation.disputed if relocation else (),
@@ -60,6 +63,14 @@ def gather(config: Config, invocation: Invocation) -> Facts:
         database=_database(config, here),
         clock=ClockFacts(now=clock.timestamp(), last_write=_last_write(home, present)),
     )
+
+
+def _missed_cluster(config: Config, present: Sequence[Path]) -> str:
+    if not (named := config.cluster.id.strip().lower()):
+        return ""
+    files = (config.nodes.key_file, *(path / IDENTITY for path in present))
+    is_ours = next(filter(None, map(location.cluster_of, files)), None) == named
+    return "" if is_ours and membership.read(config.home) else named
 
 
 def _has_secret(config: Config, present: Sequence[Path]) -> bool:

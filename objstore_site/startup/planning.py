@@ -38,6 +38,8 @@ class Step(Enum):
     REPLACE_DRIVES = "Put a new drive on each empty disk that stands in for a lost one."
     PROVISION = "Apply the settings, and create the root key and the admin if they are missing."
     SAVE = "Record the store's location, and update the copies of its keys."
+    AWAIT_HOSTS = "Wait until all listed hosts have joined the new cluster."
+    FINISH_FOUNDING = "Choose the default storage policy for the drives of all hosts."
     DECLARE = "Create the default buckets and apply the declaration file, if any."
     WAIT_FOR_DRIVE = "Serve nothing until a drive appears, and then start again."
 
@@ -93,6 +95,8 @@ def _home_steps(facts: Facts) -> Iterator[Step]:
     if facts.home.copy:
         yield Step.MARK_COPY
     yield from (Step.REPAIR_FILES, Step.REGISTER, Step.PROVISION, Step.DECLARE)
+    if facts.home.is_founding and facts.database.server is Server.CLUSTER:
+        yield from (Step.AWAIT_HOSTS, Step.FINISH_FOUNDING)
     # Nothing could be read, and nothing would show that the database is current.
     if not (facts.present or facts.home.is_new or facts.has_other_hosts):
         yield Step.WAIT_FOR_DRIVE

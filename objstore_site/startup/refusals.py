@@ -23,6 +23,7 @@ class Reason(StrEnum):
     DRIVE_DISPUTED = auto()
     DRIVE_OF_OTHER_STORE = auto()
     DRIVE_MUST_BE_ADDED = auto()
+    OTHER_CLUSTER = auto()
     HOME_UNMOUNTED = auto()
     MEMBER_WITHOUT_KEYS = auto()
     KEYS_LOST = auto()
@@ -126,6 +127,13 @@ def _drives(facts: Facts) -> Iterator[Refusal]:
 
 def _keys(facts: Facts) -> Iterator[Refusal]:
     home, keys = facts.home, facts.keys
+    if home.missed_cluster:
+        yield Refusal(
+            Reason.OTHER_CLUSTER,
+            f"{home.path} is not the home of a host of the cluster {home.missed_cluster}, so"
+            " nothing was changed. Mount that home or, if it is lost, replace this host with"
+            " `objstore cluster join`.",
+        )
     if keys.are_in_home:
         return
     if home.unmounted_at:

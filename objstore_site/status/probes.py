@@ -43,6 +43,9 @@ def examine(config: Config) -> Report:
     database_problem = _add_cluster(report, config)
     posted = notices.read(config.home)
     refusal = posted.pop(notices.START, None)
+    if (waiting := posted.pop(notices.WAITING, None)) and has_runner:
+        fix = "Start all listed hosts, with the same command and secret."
+        return Report(home=report.home, problems=[Problem(State.STOPPED, waiting.problem, fix)])
     if not (roles or has_runner or (report.nodes and report.nodes["up"])):
         # A database that was named, or is a cluster's, may serve other hosts while this one idles.
         is_shared = "DATABASE_URL" in config.explicit or config.database.hosts_file

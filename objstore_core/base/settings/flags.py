@@ -31,6 +31,7 @@ FLAGS = {
     "--database-url": "database.url",
     "--redis-url": "redis.url",
     "--default-policy": "coding.default_policy",
+    "--cluster-id": "cluster.id",
     "--apply": "cluster.apply",
     "--keys-on-drives": "crypto.keys_on_drives",
     "--log-level": "logs.level",

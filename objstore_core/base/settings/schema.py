@@ -124,6 +124,7 @@ _CREDENTIALS = (
     "OBJSTORE_ROOT_SECRET_KEY",
     "OBJSTORE_ADMIN_USER",
     "OBJSTORE_ADMIN_PASSWORD",
+    "OBJSTORE_CLUSTER_SECRET",
 )
 _HINTS = {name: get_type_hints(section) for name, section in SECTIONS.items()}
 

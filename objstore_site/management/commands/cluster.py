@@ -19,7 +19,7 @@ from objstore_core.tenants import audit
 from objstore_site.failover import selection
 from objstore_site.failover.site import Site
 from objstore_site.home import location, membership
-from objstore_site.hosts import commands, joining, proxy_config, service
+from objstore_site.hosts import commands, joining, proxy_config, service, start_command
 from objstore_site.status import durability
 from objstore_site.system.complaint import Complaint
 from storage_nodes.cluster import compression, lost_data, registration, space
@@ -74,6 +74,7 @@ class Command(NounCommand):
                 default=socket.gethostname(),
                 help="failure domain; default: the host's name",
             )
+        self.verb("unit", self.unit, "Print a systemd unit that starts this host of its cluster.")
         self.verb("members", service.members, "Show the hosts, the primary and standby lag.")
         self.verb(
             "take-ownership",
@@ -296,9 +297,20 @@ class Command(NounCommand):
         host = joining.join(
             config(), options["token"], options["zone"], options["drives"], options["address"]
         )
+        start = start_command.for_shell(config())
         if options["json"]:
-            return {"node": host.node, "address": host.address, "zone": host.zone}
+            return {"node": host.node, "address": host.address, "zone": host.zone, "start": start}
         site = Site.of(config())
         former = site and selection.predecessor(site.stored_roster(), site.profile)
         replacing = f", in place of {former.name}" if former else ""
-        return f"Joined as {host.node} at {host.address}{replacing}. Now start `objstore run`."
+        return (
+            f"Joined as {host.node} at {host.address}{replacing}. Always start this host with the"
+            " following command, which never founds another store, or with the unit that"
+            f" `objstore cluster unit` prints.\n{start}"
+        )
+
+    def unit(self, options: Options) -> Answer:
+        text = start_command.unit(config())
+        return (
+            {"unit": text, "start": start_command.for_shell(config())} if options["json"] else text
+        )

@@ -1,0 +1,1 @@
+"""Founds or joins the cluster whose hosts the command line lists. ADR 0046 has the rules."""
