@@ -22,7 +22,7 @@ SELECT = $(or $(TESTS),--suite $(1) tests)
 PYTEST = $(PYTHON) -m pytest $(PYTEST_FLAGS) --timings build/timings/$@.jsonl $(ARGS)
 COVERAGE := $(PYTHON) -m coverage
 
-.PHONY: help venv venv-dev run run-regions run-cluster venv-test servers test test-system test-quick test-extended coverage lint types docs docs-serve format bench soak dist chaos damage-sweep release-check cluster-test deploy-check pythons-test image-test compose-test systemd-test helm-test clients conformance swift-conformance fuzz lock clean
+.PHONY: help venv venv-dev run run-regions run-cluster venv-test servers test test-system test-quick test-extended coverage lint types docs docs-serve format bench soak dist chaos damage-sweep host-campaign release-check cluster-test deploy-check pythons-test image-test compose-test systemd-test helm-test clients conformance swift-conformance fuzz lock clean
 
 help: ## List these commands
 	@awk 'BEGIN {FS = ":.*## "} /^[a-z-]+:.*## / {printf "  make %-14s %s\n", $$1, $$2}' $(MAKEFILE_LIST)
@@ -163,6 +163,10 @@ chaos: venv ## Run the long fault-injection tests: kills, lost drives, power cut
 
 release-check: venv ## As root: run all that a release must pass, in parts; it resumes, and ARGS=--list shows the results
 	@exec $(PYTHON) -m tests.release_check $(ARGS)
+
+host-campaign: servers ## As root: wipe, roll back, fill, hang and damage one host of a cluster at a time
+	$(PYTHON) -c 'from objstore_site.embedded import programs; programs.etcd()'
+	unshare --mount --net $(PYTHON) -m tests.hosts $(ARGS)
 
 damage-sweep: servers ## As root: damage each kind of file of a store in turn; needs btrfs-progs
 	@$(COMPILE)

@@ -63,6 +63,7 @@ class Node(models.Model):
     )
     host = models.TextField(db_default="", help_text="Host identifier reported by the node")
     journal_version = models.SmallIntegerField(db_default=1, editable=False)
+    features = models.JSONField(null=True, editable=False)
     key_fingerprint = models.TextField(db_default="", editable=False)
     state = models.TextField(choices=State.choices, db_default="up")
     last_seen = models.DateTimeField(null=True)
@@ -113,6 +114,7 @@ class Drive(models.Model):
     size_bytes = models.BigIntegerField(db_default=0)
     free_bytes = models.BigIntegerField(db_default=0)
     trash_bytes = models.BigIntegerField(db_default=0)
+    last_mark = models.JSONField(null=True, editable=False)
     purged_until = models.DateTimeField(null=True, editable=False)
     device = models.BigIntegerField(
         null=True, help_text="st_dev; drives with the same value share a file system"

@@ -3,6 +3,7 @@
 from __future__ import annotations
 
 from collections.abc import Callable
+from contextlib import suppress
 
 from objects.services.reports.readiness import Readiness
 from objects.store import Store
@@ -10,7 +11,9 @@ from objstore_api.s3 import edge
 from objstore_api.s3.minio import routes as minio_routes
 from objstore_api.s3.minio.health import Health
 from objstore_api.s3.wire import Call, Reply
-from objstore_core.base import readiness_codes
+from objstore_core.base import key_files, readiness_codes
+from objstore_core.base.config import config
+from objstore_core.base.errors import ConfigurationError
 
 PATHS = frozenset({b"/health", b"/ready", *minio_routes.HEALTH})
 _NOT_OF_PROBES = frozenset({b"authorization", edge.HEADER.encode()})
@@ -18,7 +21,10 @@ _NOT_OF_PROBES = frozenset({b"authorization", edge.HEADER.encode()})
 
 class Probes:
     def __init__(self, store: Store, readiness: Readiness, *, has_minio_routes: bool) -> None:
-        self._readiness = readiness
+        self._readiness, self._cluster = readiness, b""
+        with suppress(ConfigurationError):  # a store of custom drives has no node key
+            key = key_files.read(key_files.Kind.NODE, config().nodes.key_file)
+            self._cluster = str(key.cluster).encode()
         self._minio = Health(store, readiness) if has_minio_routes else None
 
     def is_probe(self, call: Call, http_version: str, is_bucket: Callable[[str], object]) -> bool:
@@ -47,4 +53,6 @@ class Probes:
                 headers.append((b"x-objstore-warning", warning.encode()))
         elif self._minio is not None and call.raw_path in minio_routes.HEALTH:
             status, text = await self._minio.status(call), b""
+        elif self._cluster:
+            headers.append((readiness_codes.STORE_HEADER.encode(), self._cluster))
         return Reply(status, headers, text)

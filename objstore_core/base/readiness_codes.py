@@ -6,6 +6,8 @@ from dataclasses import dataclass
 from enum import StrEnum
 
 HEADER = "x-objstore-not-ready"
+# On `/health`: the UUID of the store that answers.
+STORE_HEADER = "x-objstore-cluster"
 
 
 class ReadinessCode(StrEnum):

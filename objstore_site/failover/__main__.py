@@ -43,6 +43,8 @@ class Endpoints:
                     agent.peers.record(msgspec.json.decode(body, type=Report))
                 case "adopt":
                     agent.adopt(msgspec.json.decode(body, type=Roster))
+                case "disk-fault":
+                    agent.disk_faults.record(*msgspec.json.decode(body, type=tuple[str, str]))
                 case "check":
                     await self.check()
                 case "enable-ha":
@@ -112,6 +114,7 @@ async def _serve(site: Site) -> None:
         async with asyncio.TaskGroup() as tasks:
             tasks.create_task(agent.watch())
             tasks.create_task(agent.watch_for_damage())
+            tasks.create_task(agent.watch_silent_hosts())
             tasks.create_task(agent.keep_members_safe())
             if site.config.cluster.listed_as and site.config.cluster.secret:
                 # By name: hosts that joined by token need nothing of what it loads.

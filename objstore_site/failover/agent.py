@@ -28,6 +28,7 @@ from objstore_site.failover import (
     etcd,
     guards,
     members,
+    other_stores,
     overview,
     rotation,
     shared_config,
@@ -42,6 +43,7 @@ from objstore_site.failover.database import (
     end_remote_sessions,
     set_password,
 )
+from objstore_site.failover.disk_faults import DiskFaults, end_stuck_clients
 from objstore_site.failover.etcd import Entry, Etcd, EtcdError
 from objstore_site.failover.fencing import Fence
 from objstore_site.failover.peers import Peers
@@ -49,18 +51,20 @@ from objstore_site.failover.positions import PositionTracker
 from objstore_site.failover.probes import Prober
 from objstore_site.failover.recloning import Observation, Recloner
 from objstore_site.failover.relay import RedisRelay
-from objstore_site.failover.reports import Report, View, health_of, view_file
+from objstore_site.failover.reports import Report, View, disk_faults_of, health_of, view_file
 from objstore_site.failover.roster import Host, Profile, Roster
 from objstore_site.failover.site import Site, replace_quickly
+from objstore_site.failover.watchdog_link import WatchdogLink
 from objstore_site.failover.witness import Witness
-from objstore_site.home import membership
+from objstore_site.failover.write_test import WriteTest
+from objstore_site.home import location, membership
 from storage_nodes.node import keyfile, tls
 
 log = logging.getLogger("objstore_site.ha.agent")
 
 _EVERY_S, _WITHOUT_PRIMARY_EVERY_S = 1.0, 0.3
 _LISTEN_FIRST_S = 6.0
-_PROBE_EVERY_S = 3.0
+_PROBE_EVERY_S, _SILENT_EVERY_S = 3.0, 5.0
 _FAILURES = (EtcdError, InvalidRequest, aiohttp.ClientError, TimeoutError, OSError)
 
 
@@ -77,6 +81,7 @@ class Agent:
         self._fence = Fence(site, Etcd(session), patroni)
         self._recloner = Recloner(site, self._etcd)
         self._damage = DamageMonitor(site)
+        self._write_test, self.disk_faults = WriteTest(site), DiskFaults()
         self._prober, self._witness = Prober(profile.name, session), Witness(site)
         self._recovery: startup_progress.Progress | None = None
         self._state = DatabaseState()
@@ -84,6 +89,8 @@ class Agent:
         # What etcd held at the last look; None without a quorum.
         self._keys: dict[str, Entry] | None = None
         self._dead_leader = 0
+        self._session = session
+        self._other_stores: tuple[str, ...] = ()
         self._has_set_password = False
         self._started_at = monotonic()
         self._last_failure = ""
@@ -106,6 +113,9 @@ class Agent:
         state = self._state
         activity = f"{self._recovery.text}." if self._recovery else self._recloner.activity
         health = self._prober.health(self.roster, self.peers.fresh(), activity)
+        health = replace(
+            health, disk_faults=self.disk_faults.fresh(), other_stores=self._other_stores
+        )
         mark, name = damage_mark.read(self.site, self.roster.epoch), self.profile.name
         if mark and mark.is_deposed and self.host.is_member:
             health.faults[name] = f"The standby on {name} is damaged, and will be cloned again."
@@ -134,6 +144,8 @@ class Agent:
             repair_advice=self._damage.repair.advice if self._damage.repair else "",
             is_verified=not mark and self._damage.verified_timeline == state.timeline > 0,
             is_cloning=self._recloner.is_cloning,
+            can_write=self._write_test.can_write,
+            is_steady=self._write_test.is_steady,
             password=rotation.progress(self.site.membership.cluster_password, self.site.rotation),
         )
 
@@ -166,10 +178,37 @@ class Agent:
                 self._log_failure(error)
             await asyncio.sleep(_EVERY_S)
 
+    async def watch_silent_hosts(self) -> None:
+        """Run until cancelled. It sends nothing while all hosts answer."""
+        while True:
+            await asyncio.sleep(_SILENT_EVERY_S)
+            heard, store = self.peers.fresh(), ""
+            hosts = self._others(everyone=self.host.is_member)
+            if silent := [one for one in hosts if one.s3_port and one.name not in heard]:
+                store = location.cluster_of(self.site.config.nodes.key_file) or ""
+            self._other_stores = (
+                await other_stores.among(silent, store, self._session) if store else ()
+            )
+
     async def keep_members_safe(self) -> None:
         """Fence and probe until cancelled, from the time that this host is a member."""
         await self._has_been_member.wait()
-        await asyncio.gather(self._keep_fencing(), self._keep_probing())
+        await asyncio.gather(self._keep_fencing(), self._keep_probing(), self._keep_writing())
+
+    async def _keep_writing(self) -> None:
+        link, name = WatchdogLink(self.site), self.profile.name
+        while True:
+            is_member = self.host.is_member
+            if is_member and len(self.roster.members) > 1:
+                self._write_test.update(self._state)
+            if len(self.roster.members) > 1 or link.is_started:
+                peers = [one for other, one in self._reports().items() if other != name]
+                fault = self._write_test.fault if is_member else ""
+                try:
+                    await link.tell(fault, self.report(), peers, is_leader=self._leader == name)
+                except OSError as error:
+                    self._log_failure(error)
+            await asyncio.sleep(_EVERY_S)
 
     async def _keep_fencing(self) -> None:
         """Apart from `watch`, whose rounds take long when hosts are silent."""
@@ -252,6 +291,12 @@ class Agent:
         return primary
 
     async def _act(self, primary: Report | None) -> None:
+        name, faults = primary.profile.name if primary else "", health_of(self._reports())
+        hung = self.roster.find(
+            self.disk_faults.take_hung_predecessor(name, disk_faults_of(faults))
+        )
+        if hung is not None:
+            await asyncio.to_thread(end_stuck_clients, self.site.config.home, hung.address)
         if self.roster.is_ha and self.host.is_member:
             if self._dead_leader and self._keys and etcd.LEADER in self._keys:
                 leader = self._keys[etcd.LEADER]
@@ -407,6 +452,7 @@ class Agent:
             is_cloning=self._recloner.is_cloning,
             is_primary_damaged=bool(primary and primary.damage),
             wants_rebuild=repair is not None and repair.action is Action.REBUILD,
+            holds_patroni=succession.would_lose_commits(site.name, self._keys or {}, reports),
         )
         replace_quickly(view_file(site.config.home), msgspec.json.encode(view))
         if primary is not None:

@@ -24,7 +24,12 @@ _ROLE = """
            coalesce(greatest(pg_last_wal_receive_lsn(), pg_last_wal_replay_lsn()) - '0/0', 0),
            coalesce((SELECT received_tli FROM pg_stat_wal_receiver WHERE status = 'streaming'), 0)
 """
-_WRITTEN = "SELECT pg_walfile_name(lsn), lsn - '0/0' FROM pg_current_wal_flush_lsn() AS lsn"
+_WRITTEN = """
+    SELECT pg_walfile_name(lsn), lsn - '0/0', EXISTS (
+        SELECT FROM pg_stat_get_activity(NULL) WHERE wait_event_type IN ('IO', 'LWLock')
+           AND lower(wait_event) IN ('walwrite', 'walsync', 'walinitwrite', 'walinitsync'))
+      FROM pg_current_wal_flush_lsn() AS lsn
+"""
 _STANDBYS = """
     SELECT application_name, state = 'streaming', sync_state IN ('sync', 'quorum'),
            coalesce(greatest(pg_current_wal_lsn() - replay_lsn, 0), 0),
@@ -49,6 +54,7 @@ class DatabaseState:
     timeline: int = 0
     oldest_wal_lsn: int = 0
     standbys: tuple[Standby, ...] = ()
+    waits_for_wal: bool = False
 
 
 class Check(NamedTuple):
@@ -139,13 +145,14 @@ class LocalDatabase:
         )
         [(oldest,)] = await self._rows(_OLDEST_WAL)
         oldest_lsn = (int(oldest[:8], 16) << 32) + int(oldest[8:], 16) * _WAL_SEGMENT_BYTES
-        [(segment, written)] = await self._rows(_WRITTEN)
+        [(segment, written, waits_for_wal)] = await self._rows(_WRITTEN)
         return DatabaseState(
             is_primary=True,
             received_lsn=int(written),
             timeline=int(segment[:8], 16),
             standbys=standbys,
             oldest_wal_lsn=oldest_lsn,
+            waits_for_wal=waits_for_wal,
         )
 
     async def _rows(self, statement: str) -> list[tuple[Any, ...]]:

@@ -9,7 +9,14 @@ from objstore_core.base import clock
 from objstore_core.base.config import Config
 from objstore_core.base.config import config as current_config
 from objstore_core.base.observability import metrics
-from objstore_site.failover.reports import Health, Report, View, health_of, read_view
+from objstore_site.failover.reports import (
+    Health,
+    Report,
+    View,
+    disk_faults_of,
+    health_of,
+    read_view,
+)
 from objstore_site.failover.roster import Host, Roster
 from objstore_site.failover.site import Site
 from objstore_site.failover.tested_members import TestedHost, TestedMembers
@@ -106,6 +113,8 @@ def _host(view: View, host: Host) -> TestedHost:
         lag_s=standby.lag_s if standby else None,
         obstacle=host.profile.obstacle,
         fault=next(filter(None, faults), ""),
+        disk_fault=disk_faults_of(view.health).get(host.name, ""),
+        is_other_store=any(host.name in one.other_stores for one in view.health.values()),
         activity=health.activity,
         etcd_version=next(filter(None, versions), ""),
         postgres_version=health.postgres_version,

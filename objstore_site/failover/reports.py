@@ -15,6 +15,8 @@ from objstore_site.system.network import bracketed
 
 # An agent writes its view about once a second.
 _STALE_AFTER_S = 15.0
+# They complete the sentence "The disk ...".
+HANGS, FAILS, IS_FULL = "hangs", "takes no writes", "is full"
 
 
 class Standby(msgspec.Struct, frozen=True, kw_only=True):
@@ -39,6 +41,10 @@ class Health(msgspec.Struct, frozen=True, kw_only=True):
     postgres_version: str = ""
     # Whether PostgreSQL must be restarted for a changed setting.
     needs_restart: bool = False
+    # By the name of another member: what its watchdog says of its disk.
+    disk_faults: dict[str, str] = {}
+    # The silent hosts whose address serves another store.
+    other_stores: tuple[str, ...] = ()
 
 
 class Report(msgspec.Struct, frozen=True, kw_only=True):
@@ -80,6 +86,9 @@ class Report(msgspec.Struct, frozen=True, kw_only=True):
     # Only from the primary: how its damage is repaired, and whether it has passed its last check.
     repair_advice: str = ""
     is_verified: bool = False
+    # Whether its disk takes writes and has room, and whether it has not been slow lately either.
+    can_write: bool = False
+    is_steady: bool = False
 
 
 class View(msgspec.Struct, frozen=True, kw_only=True):
@@ -102,10 +111,16 @@ class View(msgspec.Struct, frozen=True, kw_only=True):
     is_primary_damaged: bool = False
     # Whether the runner should begin to rebuild this host's damaged primary.
     wants_rebuild: bool = False
+    # Whether Patroni must not start yet, because it could promote an outdated copy.
+    holds_patroni: bool = False
 
 
 def health_of(reports: Mapping[str, Report]) -> dict[str, Health]:
     return {name: report.health for name, report in reports.items() if report.health is not None}
+
+
+def disk_faults_of(health: Mapping[str, Health]) -> dict[str, str]:
+    return {name: fault for one in health.values() for name, fault in one.disk_faults.items()}
 
 
 def agent_url(profile: Profile) -> str:

@@ -3,6 +3,7 @@
 from __future__ import annotations
 
 import os
+import re
 import shutil
 import signal
 import socket
@@ -48,6 +49,8 @@ from objstore_site.system.installation import REPOSITORY
 from objstore_site.system.marks import MARK
 
 _STOP_WITHIN_S = 60.0
+_ETCD_ATTEMPTS = 3
+_NO_DAMAGE = re.compile("no space left|quota|bind: |permission denied|read-only|no such host")
 
 
 class ClusterServers:
@@ -186,6 +189,8 @@ class ClusterServers:
                 "the database, whose password is being rotated. If that was interrupted, run"
                 " `objstore cluster rotate-password` again."
             )
+        if view.holds_patroni and len(view.up) > 1:
+            return "a standby to take over, because this host's copy of the database is older"
         down = [host for host in view.roster.members if host.name not in view.up]
         names = ", ".join(f"{host.name} ({host.address})" for host in down)
         busy = [f"{name}: {one.activity}" for name, one in view.health.items() if one.activity]
@@ -310,6 +315,9 @@ class ClusterServers:
     def _follow_etcd(self, view: View) -> None:
         roster = view.roster
         host, data = self.site.own_entry(roster), self.site.etcd_data(roster)
+        if self._is_etcd_damaged(view) and data.is_dir():
+            self._stop_etcd()
+            data.rename(data.with_name(f"{data.name}.damaged"))
         if not host.runs_etcd or data != self._etcd_data:
             self._stop_etcd()
         # The coordinator gives a voter that has lost its data a new seat.
@@ -328,6 +336,17 @@ class ClusterServers:
         self._etcd_data = data
         starter = Program(home=data.parents[1], at_parents_death=signal.SIGKILL)  # see etcd_stop
         self._launch(Child("etcd", command, starter, self.site.home.logs / "etcd.log", 0))
+
+    def _is_etcd_damaged(self, view: View) -> bool:
+        """It keeps exiting, as after a roll-back too, and the other voters have all its data."""
+        child, roster = self._children.get("etcd"), view.roster
+        if child is None or child.process is not None or child.deaths < _ETCD_ATTEMPTS:
+            return False
+        others = {host.name for host in roster.voters} - {self.site.name}
+        is_dispensable = 2 * len(others.intersection(view.with_quorum)) > len(roster.voters)
+        is_voter = self.site.own_entry(roster).role is Role.VOTER
+        has_failed = (child.exit_code or 0) > 0 and not _NO_DAMAGE.search(child.last_words())
+        return bool(view.primary) and is_voter and is_dispensable and has_failed
 
     def _follow_patroni(self, view: View) -> None:
         site, roster = self.site, view.roster
@@ -350,7 +369,7 @@ class ClusterServers:
         if view.is_primary_damaged and not data_directory.has_database(site):
             return  # Patroni would clone the damage
         # Started earlier, it would find no etcd and sleep for five seconds.
-        if child is None and site.name in view.with_quorum:
+        if child is None and site.name in view.with_quorum and not view.holds_patroni:
             self._patroni_voters = voters
             self._launch(self._patroni(roster))
 

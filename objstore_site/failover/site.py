@@ -2,6 +2,7 @@
 
 from __future__ import annotations
 
+import errno
 import os
 import tempfile
 from contextlib import suppress
@@ -206,7 +207,20 @@ class Site:
 
 
 def replace_quickly(path: Path, content: bytes) -> None:
-    """Replace a file that means nothing after a restart: atomically, but without an fsync."""
+    """Replace a file that means nothing after a restart: atomically, but without an fsync.
+
+    On a full disk it is overwritten instead, and padded with spaces.
+    """
+    try:
+        _replace(path, content)
+    except OSError as error:
+        if error.errno != errno.ENOSPC or not path.exists():
+            raise
+        with path.open("r+b", buffering=0) as file:
+            file.write(content.ljust(path.stat().st_size))
+
+
+def _replace(path: Path, content: bytes) -> None:
     descriptor, draft = tempfile.mkstemp(prefix=f".{path.name}.", dir=path.parent)
     try:
         with os.fdopen(descriptor, "wb") as file:

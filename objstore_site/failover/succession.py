@@ -65,6 +65,23 @@ async def restore_voters(
             log.warning("No standby was streaming from %s; the most advanced takes over", lost)
 
 
+def would_lose_commits(name: str, keys: Mapping[str, Entry], reports: Mapping[str, Report]) -> bool:
+    """Whether Patroni, if started on this host, could promote a copy that has gone back in time.
+
+    It trusts the last primary while that has the lease, or while no running standby is ahead.
+    """
+    own, leader = reports[name], keys.get(LEADER, Entry(b"", 0)).value.decode()
+    if own.roster.anchor or own.is_primary or (leader or _parsed(keys, SYNC).get("leader")) != name:
+        return False
+    names = (host.name for host in own.roster.members if host.name != name)
+    others = [reports[other] for other in names if other in reports]
+    position = own.wal_timeline, own.wal_lsn
+    ahead = [one for one in others if (one.wal_timeline, one.wal_lsn) > position]
+    if not ahead:
+        return not others
+    return bool(leader) or not any(one.has_replayed_its_wal for one in ahead)
+
+
 def _are_comparable(standbys: list[Report], timeline: int) -> bool:
     """Patroni compares only the LSNs that the running servers give."""
     if not all(one.has_replayed_its_wal for one in standbys):

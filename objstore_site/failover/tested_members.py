@@ -5,7 +5,13 @@ from __future__ import annotations
 from collections.abc import Collection, Iterator
 from dataclasses import dataclass
 
+from objstore_site.failover.reports import IS_FULL
 from storage_nodes.cluster.members import Database, HostState, Members, Problem
+
+_REJOIN = (
+    "Take it out of the load balancer, and copy what it has received. Then empty it, and run"
+    " `objstore cluster join` there."
+)
 
 
 @dataclass(frozen=True, kw_only=True)
@@ -16,6 +22,10 @@ class TestedHost(HostState):
 
     # The first probe of this host that fails.
     fault: str = ""
+    # What its watchdog says of the disk of its home or database, such as "hangs".
+    disk_fault: str = ""
+    # Whether its address answers as a different store.
+    is_other_store: bool = False
     # What its database is doing, or waiting for, while it does not stream.
     activity: str = ""
     etcd_version: str = ""
@@ -32,6 +42,12 @@ class TestedMembers(Members):
     hosts: tuple[TestedHost, ...] = ()
 
     def problems(self) -> Iterator[Problem]:
+        for host in (one for one in self.hosts if one.is_other_store):
+            text = (
+                f"{host.address}, the address of {host.name}, answers as a different store. What"
+                " clients write there does not reach this cluster."
+            )
+            yield Problem(text, _REJOIN, is_critical=True)
         yield from super().problems()
         if names := [host.name for host in self.hosts if host.needs_restart]:
             text = f"Changed settings of PostgreSQL await a restart on {', '.join(names)}."
@@ -49,10 +65,23 @@ class TestedMembers(Members):
         return "" if self._runs_without([name]) else self.host_loss()[1]
 
     def _runs_without(self, lost: Collection[str]) -> bool:
-        return super()._runs_without([*lost, *(host.name for host in self.hosts if host.fault)])
+        faulty = (host.name for host in self.hosts if host.fault or host.disk_fault)
+        return super()._runs_without([*lost, *faulty])
+
+    def _remedy(self, host: HostState) -> str:
+        assert isinstance(host, TestedHost)
+        if host.is_other_store:
+            return _REJOIN
+        if host.disk_fault == IS_FULL:
+            return "Free space there. Never delete files in pg_wal."
+        if host.disk_fault:
+            return "Check that disk. If it does not recover, switch the host off and replace it."
+        return super()._remedy(host)
 
     def _fault(self, host: HostState) -> str:
         assert isinstance(host, TestedHost)
+        if host.disk_fault:
+            return f"The disk of the home or the database on {host.name} {host.disk_fault}."
         fault = super()._fault(host)
         if host.is_up and host.activity and host.database is Database.NOT_STREAMING:
             return f"{fault or f'The database on {host.name} is not ready.'} {host.activity}"

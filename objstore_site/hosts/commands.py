@@ -26,7 +26,13 @@ from objstore_site.home import membership
 from objstore_site.hosts import maintenance, removal, shared_settings
 from objstore_site.keys import cluster_password
 from objstore_site.recovery import lost_database as recovery
-from objstore_site.recovery.cluster import DAMAGE_FOUND, FromBackup, FromOwnCopy, salvaging
+from objstore_site.recovery.cluster import (
+    DAMAGE_FOUND,
+    FromBackup,
+    FromOwnCopy,
+    journaling_own_copy,
+    salvaging,
+)
 from objstore_site.system import network
 from storage_nodes.cluster import restarts
 from storage_nodes.models import Drive
@@ -276,7 +282,11 @@ def _recover(options: Options) -> Answer:
         recovery.BACKUP: backup,
     }
     salvage = salvaging(_say, accept_gaps=options["accept_gaps"]) if survey.own_damage else None
-    roster = recovery.recover(survey, sources[chosen], _say, salvage=salvage)
+    if not (salvage or gaps or chosen == recovery.STANDBY):
+        salvage = journaling_own_copy(survey, _say)
+    roster = recovery.recover(
+        survey, sources[chosen], _say, salvage=salvage, accept_gaps=bool(gaps)
+    )
     if report := backup.report or own.report:
         _say(report)
     missing = [host.name for host in survey.missing]

@@ -21,6 +21,7 @@ from objstore_site.failover.roster import Host, Role, Roster
 from objstore_site.failover.site import Site
 from objstore_site.home import database_path
 from objstore_site.home.directory import Home
+from objstore_site.recovery import gate
 from objstore_site.system.waiting import NotInTime, wait_until
 
 _PAUSED_WITHIN_S = 300.0
@@ -92,7 +93,9 @@ def _upgrade_cluster(site: Site, major: int, say: Callable[[str], None]) -> Path
         _announce(site, agents, paused)
         reports = _wait_until_paused(agents, paused)
         data_directory.undo_replacement(site)  # after an attempt that was killed
-        _require_newest_copy(site, reports)
+        # The primary's role may have moved while the hosts were stopping.
+        remedy = "Run this again on the primary's host once the cluster is back."
+        gate.require_newest(site, roster, reports, remedy)
         _require_older(site.home, major)
         upgraded = _build(site.home, major, say)
         former = data_directory.replace_database(
@@ -140,17 +143,6 @@ def _wait_until_paused(agents: Agents, paused: Roster) -> dict[str, Report]:
     except NotInTime as error:
         raise InvalidRequest(f"The upgrade {error}, and has changed nothing.") from None
     return reports
-
-
-def _require_newest_copy(site: Site, reports: dict[str, Report]) -> None:
-    """The primary's role may have moved while the hosts were stopping."""
-    own = data_directory.position(site)
-    for name, report in reports.items():
-        if name != site.name and (report.wal_timeline, report.wal_lsn) > own:
-            raise InvalidRequest(
-                f"{name} has a newer copy of the database, so nothing was changed. Run this again"
-                " on the primary's host once the cluster is back."
-            )
 
 
 def _announce(site: Site, agents: Agents, roster: Roster) -> None:

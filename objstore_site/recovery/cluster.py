@@ -14,7 +14,8 @@ from pathlib import Path
 import psycopg
 
 from objstore_core.base.config import environment
-from objstore_core.base.errors import BackupError, ConfigurationError, InvalidRequest
+from objstore_core.base.db.damage import DatabaseDamaged
+from objstore_core.base.errors import BackupError, ConfigurationError, InvalidRequest, StoreError
 from objstore_core.base.isolation import python_command
 from objstore_features.backup import catalog, scratch
 from objstore_features.backup.destinations.opening import find_backups
@@ -137,6 +138,34 @@ def salvaging(say: Callable[[str], None], *, accept_gaps: bool = False) -> Sourc
         say(problem)
 
     return salvage
+
+
+def journaling_own_copy(survey: Survey, say: Callable[[str], None]) -> Source | None:
+    """For `recover` from a backup or the journal, which may lack a standby's last commits."""
+
+    def salvage(site: Site, nodes: Sequence[str]) -> None:
+        data = site.home.database.resolve()
+        copy, log = data.with_name(f"{data.name}.salvaging"), site.home.logs / "postgresql.log"
+        directories = open_drives(all_drives(site.home.path), nodes)[0]
+        shutil.rmtree(copy, ignore_errors=True)
+        try:
+            _copy_for_promotion(data, copy)
+            server = EmbeddedPostgres(copy, site.postgres_sockets, log=log, settings=_PROMOTION)
+            server.start()
+            server.stop()
+            if not last_changes.salvage(copy, directories, say):
+                raise RuntimeError("It does not start.")
+        except (StoreError, RuntimeError, DatabaseDamaged) as error:
+            raise InvalidRequest(
+                "This host's copy of the database may have commits that the journal lacks."
+                f" {getattr(error, 'message', error)} The cluster is as it was. To go on without"
+                " them, add --accept-gaps."
+            ) from None
+        finally:
+            directories.clear()  # unlocks the drives
+            shutil.rmtree(copy, ignore_errors=True)
+
+    return salvage if survey.has_own_copy and not survey.own_damage else None
 
 
 def _is_journaled(data: Path, directories: Sequence[Directory]) -> bool:

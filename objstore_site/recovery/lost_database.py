@@ -27,6 +27,7 @@ from objstore_site.failover.client import Agents, offers_drives, primary_of
 from objstore_site.failover.reports import Report
 from objstore_site.failover.roster import Host, Profile, Role, Roster
 from objstore_site.failover.site import Site
+from objstore_site.recovery import gate
 from objstore_site.system import marks
 from objstore_site.system.network import bracketed
 from objstore_site.system.waiting import NotInTime, wait_until
@@ -143,16 +144,18 @@ class Survey:
                 f"The members {', '.join(left)} are a majority. While they run, they choose a"
                 " primary that has every commit; see logs/patroni.log if they do not."
             )
-        own = data_directory.position(site) if self.has_own_copy else (0, 0)
-        positions = {
-            host.name: (others[host.name].wal_timeline, others[host.name].wal_lsn)
-            for host in roster.members
-            if host.name in (others if self.own_damage else intact)
-        }
-        best = max(positions, key=lambda name: positions[name], default=None)
-        if best is not None and positions[best] > own:
+        if best := gate.newer_host(site, roster, self.reports):
             return f"{best} has a newer copy of the database. Run this there."
         return ""
+
+    def require_newest(self) -> None:
+        """The gate. With a running primary, the command flushes the journal instead."""
+        if not self.has_database:
+            remedy = (
+                "Start the other hosts, or run `objstore cluster recover` there. To give up its"
+                " last commits, add --accept-gaps."
+            )
+            gate.require_newest(self.site, self.roster, self.reports, remedy)
 
     @property
     def has_own_copy(self) -> bool:
@@ -165,6 +168,7 @@ def recover(
     say: Callable[[str], None],
     *,
     salvage: Source | None = None,
+    accept_gaps: bool = False,
 ) -> Roster:
     """Without a `source`, this host's own copy of the database becomes the primary.
 
@@ -176,6 +180,8 @@ def recover(
             fcntl.flock(lock, fcntl.LOCK_EX | fcntl.LOCK_NB)
         except BlockingIOError:
             raise InvalidRequest("A recovery is already running on this host.") from None
+        if not accept_gaps:
+            survey.require_newest()
         return _recover(survey, source, say, salvage)
 
 
@@ -251,7 +257,7 @@ def from_journal(options: Sequence[str]) -> Source:
     return build
 
 
-def require_lost_database(site: Site) -> None:
+def require_lost_database(site: Site, *, accept_gaps: bool = False) -> None:
     """Before `objstore rebuild` fills this home's data directory in a highly available cluster."""
     is_anchor = site.stored_roster().anchor == site.name
     if is_anchor:
@@ -263,6 +269,8 @@ def require_lost_database(site: Site) -> None:
             "The cluster's database is managed by Patroni. Use `objstore cluster recover`, which"
             " also rebuilds it."
         )
+    if not accept_gaps:
+        Survey.take(site).require_newest()
     data_directory.assign(site, None)
 
 

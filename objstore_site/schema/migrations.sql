@@ -1008,6 +1008,7 @@ BEGIN
         node_id = the_node, path = s.path, reason = s.reason, last_seen = now(), gone_since = NULL,
         size_bytes = s.size, free_bytes = s.free, trash_bytes = coalesce(s.trash, 0), device = s.device,
         disks = s.disks, purged_until = coalesce(to_timestamp(s.purged_until), d.purged_until),
+        last_mark = s.mark,
         state = CASE
             WHEN s.state = 'fenced' THEN 'fenced'
             WHEN d.draining THEN 'draining'
@@ -1015,8 +1016,25 @@ BEGIN
         END
       FROM jsonb_to_recordset(seen) AS s (
           uuid uuid, path text, state text, reason text, size bigint, free bigint, trash bigint,
-          device bigint, disks text[], purged_until float8)
+          device bigint, disks text[], purged_until float8, mark jsonb)
      WHERE d.uuid = s.uuid AND s.state IN ('serving', 'fenced') AND d.state <> 'removed';
+END
+$$;
+
+-- A drive whose mark is older than one that it had was rolled back, and silently lacks what was written since.
+CREATE OR REPLACE FUNCTION scrub_if_rolled_back(the_drive integer, former jsonb, present jsonb) RETURNS boolean
+LANGUAGE plpgsql AS $$
+BEGIN
+    IF former -> 'history' = present -> 'history' AND former -> 'position' > present -> 'position' OR EXISTS (
+        SELECT FROM database_history later, database_history earlier
+         WHERE later.id = (former ->> 'history')::uuid AND earlier.id = (present ->> 'history')::uuid
+           AND earlier.began < later.began
+    ) THEN
+        PERFORM owe('scrub', 'drive:' || the_drive);
+        UPDATE job SET detail = detail || '{"rolled_back": true}' WHERE family = 'scrub' AND key = 'drive:' || the_drive;
+        RETURN true;
+    END IF;
+    RETURN false;
 END
 $$;
 
@@ -1727,6 +1745,7 @@ BEGIN
         node_id = the_node, path = s.path, reason = s.reason, last_seen = now(), gone_since = NULL,
         size_bytes = s.size, free_bytes = s.free, trash_bytes = coalesce(s.trash, 0), device = s.device,
         disks = s.disks, purged_until = coalesce(to_timestamp(s.purged_until), d.purged_until),
+        last_mark = s.mark,
         state = CASE
             WHEN s.state = 'fenced' THEN 'fenced'
             WHEN d.draining THEN 'draining'
@@ -1734,8 +1753,25 @@ BEGIN
         END
       FROM jsonb_to_recordset(seen) AS s (
           uuid uuid, path text, state text, reason text, size bigint, free bigint, trash bigint,
-          device bigint, disks text[], purged_until float8)
+          device bigint, disks text[], purged_until float8, mark jsonb)
      WHERE d.uuid = s.uuid AND s.state IN ('serving', 'fenced') AND d.state <> 'removed';
+END
+$$;
+
+-- A drive whose mark is older than one that it had was rolled back, and silently lacks what was written since.
+CREATE OR REPLACE FUNCTION scrub_if_rolled_back(the_drive integer, former jsonb, present jsonb) RETURNS boolean
+LANGUAGE plpgsql AS $$
+BEGIN
+    IF former -> 'history' = present -> 'history' AND former -> 'position' > present -> 'position' OR EXISTS (
+        SELECT FROM database_history later, database_history earlier
+         WHERE later.id = (former ->> 'history')::uuid AND earlier.id = (present ->> 'history')::uuid
+           AND earlier.began < later.began
+    ) THEN
+        PERFORM owe('scrub', 'drive:' || the_drive);
+        UPDATE job SET detail = detail || '{"rolled_back": true}' WHERE family = 'scrub' AND key = 'drive:' || the_drive;
+        RETURN true;
+    END IF;
+    RETURN false;
 END
 $$;
 
@@ -5403,6 +5439,10 @@ CREATE TABLE former_slot (
 -- migration storage_nodes.0025_journal_version_and_purge_time
 ALTER TABLE "node" ADD COLUMN "journal_version" smallint DEFAULT 1 NOT NULL;
 ALTER TABLE "drive" ADD COLUMN "purged_until" timestamp with time zone NULL;
+
+-- migration storage_nodes.0026_features_and_mark
+ALTER TABLE "node" ADD COLUMN "features" jsonb NULL;
+ALTER TABLE "drive" ADD COLUMN "last_mark" jsonb NULL;
 
 -- migration tenants.0009_key_names
 ALTER TABLE "access_key" ADD COLUMN "name" text DEFAULT '' NOT NULL;

@@ -82,6 +82,8 @@ class Watcher:
             return
         key = f"{this_host()} {found.name}"
         DatabaseDisk.objects.update_or_create(id=key, defaults=asdict(found) | {"measured": Now()})
+        if not (is_same or found.is_standby):  # a full predecessor may be unable to say so
+            DatabaseDisk.objects.exclude(id=key).update(is_standby=True)
         DatabaseDisk.objects.filter(measured__lt=Now() - timedelta(days=1)).delete()
         self._recorded, self._record_at = found, now + RECORD_EVERY_S
         if not is_same and found.state != DatabaseDisk.OK:

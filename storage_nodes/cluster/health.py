@@ -14,6 +14,7 @@ hears.
 import asyncio
 import logging
 import threading
+from collections.abc import Sequence
 from dataclasses import dataclass
 from datetime import datetime
 from typing import Any
@@ -26,6 +27,7 @@ from objstore_core.base.clock import monotonic
 from objstore_core.base.config import Config, config
 from objstore_core.base.db.pools import MISC, Lanes
 from objstore_core.base.errors import StoreError
+from objstore_core.base.version import features_of
 from storage_nodes.cluster.marking import Marker
 from storage_nodes.cluster.replacement import REPLACED
 from storage_nodes.node.keyfile import NodeKey, load
@@ -50,13 +52,17 @@ _PAUSE_S = 0.05
 _NODES = """
     SELECT n.id, n.name, n.address, coalesce(array_agg(d.id) FILTER (WHERE d.id IS NOT NULL), '{}'),
            coalesce(array_agg(d.uuid::text) FILTER (WHERE d.id IS NOT NULL), '{}'), n.last_seen,
-           coalesce(array_agg(d.path) FILTER (WHERE d.id IS NOT NULL), '{}')
+           coalesce(array_agg(d.path) FILTER (WHERE d.id IS NOT NULL), '{}'),
+           (SELECT jsonb_object_agg(uuid, jsonb_build_array(id, last_mark)) FROM drive
+             WHERE node_id = n.id AND state <> 'removed' AND last_mark IS NOT NULL), n.features
       FROM node n LEFT JOIN drive d ON d.node_id = n.id AND d.state NOT IN ('gone', 'removed')
      WHERE n.state <> 'down'
         OR (SELECT bool_and(state = 'removed') FROM drive WHERE node_id = n.id) IS NOT TRUE
      GROUP BY n.id ORDER BY n.id
 """
 _SEEN = "SELECT node_seen(%s, %s, %s)"
+_ROLLED_BACK = "SELECT 1 WHERE scrub_if_rolled_back(%s, %s, %s)"
+_FEATURES = "UPDATE node SET features = %s WHERE id = %s RETURNING id"
 _DOWN = "UPDATE node SET state = 'down' WHERE id = %s AND state <> 'down' RETURNING id"
 _GONE = "SELECT drives_gone(%s, %s)"
 _OWE = "SELECT owe_repairs(%s, %s)"
@@ -103,6 +109,9 @@ class _Node:
     drives: dict[str, int]  # identity -> drive id, of those not given up
     last_seen: datetime | None  # by any observer
     paths: dict[int, str]
+    # By identity: the drive's id, and its mark from before the node was asked.
+    marks: dict[str, tuple[int, dict[str, Any]]]
+    features: list[str] | None
 
 
 class Health:
@@ -162,6 +171,8 @@ class Health:
                 dict(zip(row[4], row[3], strict=True)),
                 row[5],
                 dict(zip(row[3], row[6], strict=True)),
+                row[7] or {},
+                row[8],
             )
             for row in rows
         ]
@@ -172,6 +183,8 @@ class Health:
         self._record_at = monotonic() + RECORD_EVERY_S
         if any(answer is not None for answer in answers):
             self._is_deaf = False
+            for node, answer in zip(nodes, answers, strict=True):
+                await self._notice_roll_backs(node, answer["drives"] if answer else ())
             asked = zip((self._nodes[node.address] for node in nodes), answers, strict=True)
             await self._marker.round([(node, answer) for node, answer in asked if answer])
             for node, answer in zip(nodes, answers, strict=True):
@@ -210,6 +223,17 @@ class Health:
             log.debug("Node health check failed", extra={"node": node.name, "why": str(error)})
             return None
 
+    async def _notice_roll_backs(self, node: _Node, lines: Sequence[dict[str, Any]]) -> None:
+        """Before the marks are advanced, which removes the evidence."""
+        for line in lines:
+            (drive_id, former), mark = node.marks.get(line["uuid"], (0, {})), line.get("mark")
+            if not (former and mark):
+                continue
+            if mark["history"] != former["history"] or mark["position"] < former["position"]:
+                given = (drive_id, Jsonb(former), Jsonb(mark))
+                if await self._lanes.fetch(MISC, _ROLLED_BACK, given, writes=True):
+                    log.warning("Drive was rolled back; scrubbing it", extra={"drive": drive_id})
+
     async def _write_down(self, node: _Node, answer: Any | None) -> None:
         """Write one node's answer, or its silence, and give up drives that are due."""
         if answer is None:
@@ -218,6 +242,8 @@ class Health:
         self._hears(node)
         seen = [one for one in answer["drives"] if one["uuid"] and one["state"] != "gone"]
         await self._lanes.fetch(MISC, _SEEN, (node.id, answer["host"], Jsonb(seen)), writes=True)
+        if (features := sorted(features_of(answer))) != node.features:
+            await self._lanes.fetch(MISC, _FEATURES, (Jsonb(features), node.id), writes=True)
         present = {one["uuid"] for one in seen}
         for uuid, drive_id in node.drives.items():
             if uuid in present:

@@ -140,9 +140,7 @@ class Members:
             yield Problem("Patroni is paused, so the database does not fail over.", fix)
         for host in self.members:
             if fault := self._fault(host):
-                remove = f", or run `objstore cluster remove-host {host.name}`"
-                start = f"Start it{remove if self.primary else ''}."
-                yield Problem(fault, _SEE_LOGS if host.is_up else start)
+                yield Problem(fault, self._remedy(host))
             elif (host.lag_s or 0) > MAX_LAG_S:
                 text = f"The standby on {host.name} is {host.lag_s:.0f} s behind."
                 yield Problem(text, "Check its disk, its load and the network.")
@@ -151,6 +149,10 @@ class Members:
                 if host.obstacle and not host.is_member:
                     text = f"{host.name} cannot become a member. {host.obstacle}"
                     yield Problem(text, "Remove the cause, then restart `objstore run` there.")
+
+    def _remedy(self, host: HostState) -> str:
+        remove = f", or run `objstore cluster remove-host {host.name}`"
+        return _SEE_LOGS if host.is_up else f"Start it{remove if self.primary else ''}."
 
     def _failover_obstacle(self) -> str:
         if self.recovering:

@@ -21,7 +21,7 @@ from django.db.models import Q
 from objstore_core.base import clock, names
 from objstore_core.base.config import config
 from objstore_core.base.errors import ConfigurationError
-from objstore_core.base.version import JOURNAL_VERSION
+from objstore_core.base.version import FEATURES, JOURNAL_VERSION
 from storage_nodes.formats.shard_name import JOURNAL, SHARDS
 from storage_nodes.models import Drive, Node, Zone
 from storage_nodes.node.disk import CWD, Disk, OwnedFd
@@ -187,6 +187,7 @@ def _node_row(zone: str, name: str, address: str, socket: Path | None) -> Node:
         "socket": str(socket) if socket else None,
         "host": this_host(),
         "journal_version": JOURNAL_VERSION,
+        "features": sorted(FEATURES),
         "key_fingerprint": cluster_key().fingerprint,
         # A node is used from its registration on; health corrects this within seconds.
         "state": Node.State.UP,

@@ -19,7 +19,7 @@ from objstore_core.tenants import audit
 from storage_nodes.cluster import registration
 from storage_nodes.history_models import DriveCoverage
 from storage_nodes.models import Drive
-from storage_nodes.node import added_drives, named_drives
+from storage_nodes.node import added_drives, named_drives, stalls
 from storage_nodes.node.identity import LOCATION, DriveRefused, format_drive
 from storage_nodes.volumes import probe
 
@@ -98,6 +98,12 @@ def _is_listed(home: Path, path: Path) -> bool:
 
 def advice(number: int, path: str, state: str, reason: str) -> tuple[str, str]:
     """What is wrong with a drive that is not in service, and what to do about it."""
+    if state == Drive.State.FENCED and reason == stalls.REASON:
+        return (
+            f"Drive {number} at {path} gets no new data, because its writes hang.",
+            "It returns once they complete. If the disk is failing, run"
+            f" `objstore drive remove --force {number}`.",
+        )
     if state == Drive.State.FENCED:
         return (
             f"Drive {number} at {path} takes no writes after {reason}.",

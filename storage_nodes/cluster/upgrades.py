@@ -5,13 +5,15 @@ from __future__ import annotations
 import asyncio
 import json
 
+from django.db.models import Q
+
 from objstore_core.base.config import config
 from objstore_core.base.errors import OperationAborted, StoreError
 from objstore_core.base.version import (
     features_of,
 )
 from objstore_core.django_helpers import statements
-from storage_nodes.models import Node
+from storage_nodes.models import Drive, Node
 from storage_nodes.node.keyfile import load
 
 _TIMEOUT_S = 5.0
@@ -30,22 +32,24 @@ def cells_without(feature: str) -> list[str]:
 def require_on_all_hosts(feature: str, consequence: str) -> None:
     """`OperationAborted` if a node does not report the feature. It can take five seconds.
 
-    A node that does not answer passes, so that a lost host does not block the operator.
+    A node that does not answer counts with its last known release, until its drives are removed.
     """
     from storage_nodes.stores.http import HttpNode  # noqa: PLC0415  few commands get here
 
-    running = Node.objects.filter(state=Node.State.UP, last_seen__isnull=False).order_by("name")
-    nodes = list(running.values_list("name", "address"))
+    in_use = Drive.objects.exclude(state=Drive.State.REMOVED).values("node_id")
+    counting = Node.objects.filter(Q(state=Node.State.UP) | Q(pk__in=in_use))
+    known = counting.exclude(last_seen=None, features__isnull=True).order_by("name")
+    nodes = list(known.values_list("name", "address", "features"))
     if not nodes:
         return
     secret = load(config().nodes.key_file).secret
 
-    async def lacks_it(name: str, address: str) -> bool:
+    async def lacks_it(name: str, address: str, last: list[str] | None) -> bool:
         client = HttpNode(address, secret=secret, timeout_s=_TIMEOUT_S)
         try:
             return feature not in features_of(await client.drives(name))
         except StoreError:
-            return False
+            return feature not in (last or ())
         finally:
             await client.close()
 
@@ -53,7 +57,8 @@ def require_on_all_hosts(feature: str, consequence: str) -> None:
         return await asyncio.gather(*(lacks_it(*node) for node in nodes))
 
     answers = zip(nodes, asyncio.run(ask_all()), strict=True)
-    if outdated := [name for (name, _), is_outdated in answers if is_outdated]:
+    if outdated := [name for (name, *_), is_outdated in answers if is_outdated]:
         raise OperationAborted(
-            f"Upgrade {', '.join(outdated)} first: an earlier release {consequence}."
+            f"Upgrade {', '.join(outdated)} first: an earlier release {consequence}. A host that is"
+            " down counts with its last known release, until you start or remove it."
         )

@@ -86,6 +86,7 @@ TABLES = (
             "free_bytes",
             "trash_bytes",
             "purged_until",
+            "last_mark",
             "device",
             "disks",
             "gone_since",

@@ -41,6 +41,7 @@ from storage_nodes.node.identity import Identity
 from storage_nodes.node.naming import Naming
 from storage_nodes.node.page import GONE, Page
 from storage_nodes.node.promised_space import PromisedSpace
+from storage_nodes.node.stalls import Stalls
 from storage_nodes.node.trash import Trash
 from storage_nodes.stores.base import Buffer, Purpose, ShardStat, Space
 from storage_nodes.volumes.volume import Volume
@@ -49,6 +50,8 @@ _IfTaken: TypeAlias = Literal["refuse", "keep", "replace"]
 
 _ROOM_TO_MOVE = 100 << 20
 _REPEAT_WRITE_TEST_S = 10.0
+# Work on the trash may take long on a healthy drive.
+_TIMED = ("create", "write", "sync", "publish", "mark")
 
 _before_fsync = failpoints.declare(
     "node.write.before_fsync", point="C2", doc="bytes written, not yet synced"
@@ -125,6 +128,7 @@ class Drive:
         self.history = HistoryMark(disk, root)
         self.device = volume.device if volume else os.fstat(root.fd).st_dev
         self.disks = volume.disks if volume else ()
+        self.stalls = Stalls(self.disks)
         self._promised = PromisedSpace()
         self._ballast = DriveBallast(root) if has_ballast else None
         self._write_test_at: float | None = 0.0
@@ -163,6 +167,7 @@ class Drive:
             self.disk.write(file.fd.fd, offset, buffers)
             if sync:
                 self._sync(file)
+                self.stalls.flushed()
 
     def sync(self, file: OpenFile) -> None:
         """What was written is durable, and still named if it was."""
@@ -319,7 +324,7 @@ class Drive:
             free_bytes=max(0, available - self._limits.reserve(size)),
             trash_bytes=self.trash_bin.size_bytes,
             device=self.device,
-            is_fenced=self.fence.is_up,
+            is_fenced=self.fence.is_up or self.stalls.is_stalled(),
         )
 
     def test_writes_if_due(self) -> None:
@@ -414,8 +419,11 @@ class Drive:
     def _guard(self, what: str) -> Iterator[None]:
         """Let only writable drives in; turn what the disk says into what it means."""
         self.check_writable()
+        token = self.stalls.begin() if what in _TIMED else None
         try:
             yield
+            if what in ("sync", "publish"):
+                self.stalls.flushed()
         except SyncFailed as error:
             raise self._fenced(error, what) from error
         except OSError as error:
@@ -426,6 +434,8 @@ class Drive:
             # Names that vanish under us are the drive leaving, more often than it failing.
             self._verify()
             raise self._fenced(error, what) from error
+        finally:
+            self.stalls.end(token)
 
     def _fenced(self, error: OSError, what: str) -> DriveFenced:
         self.fence.put_up(error.errno or errno.EIO, what, may_be_sync=isinstance(error, SyncFailed))

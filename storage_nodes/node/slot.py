@@ -19,7 +19,7 @@ from objstore_core.base.clock import monotonic
 from objstore_core.base.config import config
 from objstore_core.base.errors import DriveGone, InvalidArgument, StoreError
 from objstore_core.base.memory_plan import transfer_bytes
-from storage_nodes.node import added_drives, spare_identity
+from storage_nodes.node import added_drives, spare_identity, stalls
 from storage_nodes.node.buffers import BodyBuffers
 from storage_nodes.node.disk import CWD, NO_INODES, Disk, OwnedFd, lacks_inodes
 from storage_nodes.node.drive import Drive, DriveLimits
@@ -176,6 +176,8 @@ class Slot:
         if drive is not None:
             state = "fenced" if self.page.state == FENCED else "serving"
             reason = drive.fence.reason or (NO_INODES if self._lacks_inodes else "")
+            if state == "serving" and drive.stalls.is_stalled():
+                state, reason = "fenced", stalls.REASON
         if monotonic() - self._looked_at > _HUNG_S:
             state, reason = "gone", "The drive is not responding."
         return {

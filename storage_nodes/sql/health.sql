@@ -12,6 +12,7 @@ BEGIN
         node_id = the_node, path = s.path, reason = s.reason, last_seen = now(), gone_since = NULL,
         size_bytes = s.size, free_bytes = s.free, trash_bytes = coalesce(s.trash, 0), device = s.device,
         disks = s.disks, purged_until = coalesce(to_timestamp(s.purged_until), d.purged_until),
+        last_mark = s.mark,
         state = CASE
             WHEN s.state = 'fenced' THEN 'fenced'
             WHEN d.draining THEN 'draining'
@@ -19,8 +20,25 @@ BEGIN
         END
       FROM jsonb_to_recordset(seen) AS s (
           uuid uuid, path text, state text, reason text, size bigint, free bigint, trash bigint,
-          device bigint, disks text[], purged_until float8)
+          device bigint, disks text[], purged_until float8, mark jsonb)
      WHERE d.uuid = s.uuid AND s.state IN ('serving', 'fenced') AND d.state <> 'removed';
+END
+$$;
+
+-- A drive whose mark is older than one that it had was rolled back, and silently lacks what was written since.
+CREATE OR REPLACE FUNCTION scrub_if_rolled_back(the_drive integer, former jsonb, present jsonb) RETURNS boolean
+LANGUAGE plpgsql AS $$
+BEGIN
+    IF former -> 'history' = present -> 'history' AND former -> 'position' > present -> 'position' OR EXISTS (
+        SELECT FROM database_history later, database_history earlier
+         WHERE later.id = (former ->> 'history')::uuid AND earlier.id = (present ->> 'history')::uuid
+           AND earlier.began < later.began
+    ) THEN
+        PERFORM owe('scrub', 'drive:' || the_drive);
+        UPDATE job SET detail = detail || '{"rolled_back": true}' WHERE family = 'scrub' AND key = 'drive:' || the_drive;
+        RETURN true;
+    END IF;
+    RETURN false;
 END
 $$;
 

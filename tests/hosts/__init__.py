@@ -1,1 +1,1 @@
-"""`make cluster-test`: three hosts in network namespaces, failing under load."""
+"""The campaign of faults on the hosts of a cluster: `make host-campaign`."""

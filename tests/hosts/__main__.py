@@ -1,110 +1,166 @@
-"""Kills, cuts off and wipes the hosts of a cluster under load, and checks what clients saw.
-
-It needs root, and runs in namespaces of its own, so no process, address or mount outlives it.
-"""
+"""Applies faults to one host at a time, while clients write to all. Only the start is repeated."""
 
 import argparse
 import os
-import secrets
+import random
 import shutil
-import subprocess
+import signal
 import sys
 import tempfile
-import traceback
-from collections import Counter
+import threading
+import time
+from contextlib import closing, suppress
+from itertools import count, pairwise
 from pathlib import Path
 
-from objstore_site.embedded import programs
-from tests.hosts import topology
-from tests.hosts.clients import BUCKET, Endpoint, Histories, Probe
-from tests.hosts.phases import PHASES, Campaign, say
-from tests.support import balancers
+from botocore.exceptions import BotoCoreError, ClientError
 
-# The shell stays as process 1, where it reaps orphans.
-ISOLATED = (
-    *("unshare", "--net", "--pid", "--ipc", "--mount-proc", "--kill-child"),
-    *("bash", "-c", 'mount -t tmpfs tmpfs /run && "$@"; exit $?', "-"),
-)
+from objstore_site.failover.reports import read_view
+from objstore_site.home import location
+from tests.damage.plan import parse_slice
+from tests.hosts.faults import FAULTS
+from tests.hosts.listed import Cluster
+from tests.support.local_store import wait_for
 
-
-def run(root, options):
-    """Returns what went wrong, as sentences."""
-    say(f"Building three hosts; the seed is {options.seed}")
-    cluster = topology.build(root, use_tls=options.tls, program=options.balancer)
-    s3 = cluster.client(cluster.hosts[0])
-    s3.create_bucket(Bucket=BUCKET)
-    gateways = [Endpoint(host.endpoint, cluster.access) for host in cluster.hosts]
-    probe = Probe(Endpoint(topology.BALANCER, cluster.access))
-    histories = Histories(
-        gateways, writers=options.writers, pause_s=options.pause, seed=options.seed
-    )
-    campaign = Campaign(cluster, probe, histories, options)
-    try:
-        for name in options.only or PHASES:
-            say(f"Phase {name}")
-            PHASES[name](campaign)
-    finally:
-        print(campaign.summary())
-        probe.stop()
-        histories.stop()
-        histories.save(root / "histories.jsonl")
-    outcomes = Counter(one.outcome for history in histories.by_key.values() for _, one in history)
-    say(f"Checking {len(probe.acknowledged)} acknowledged writes of {probe.sent} probes")
-    say(f"Checking the histories of {len(histories.by_key)} keys: {dict(outcomes)}")
-    return probe.lost(s3) + histories.violations(gateways[0])
+ROUNDS = [f"{fault}:{role}" for fault in FAULTS for role in ("primary", "standby")]
+_WITHIN_S = 240
 
 
-def run_and_exit(root, options):
-    """Exits at once, since a failure may leave threads that wait for a host."""
-    try:
-        problems = run(root, options)
-    except Exception:
-        problems = [traceback.format_exc()]
-    say("\n".join(problems) or "No acknowledged write is lost, and every history is linearizable.")
-    os._exit(1 if problems else 0)
+def content(key):
+    chance = random.Random(key)
+    return chance.randbytes(chance.choice([*[2000] * 30, 100_000, 2_500_000]))
 
 
-def parse_arguments():
-    parser = argparse.ArgumentParser(
-        prog="make cluster-test",
-        description=__doc__,
-        formatter_class=argparse.ArgumentDefaultsHelpFormatter,
-    )
-    add = parser.add_argument
-    add("--only", nargs="+", action="extend", choices=PHASES, help="run these phases")
-    add("--failovers", type=int, default=31, help="of the primary, in all phases together")
-    add("--cuts", type=int, default=3, help="the least number of cuts of the primary")
-    add("--victims", type=int, default=3, choices=(1, 2, 3), help="hosts that fail in turn")
-    add("--writers", type=int, default=2, help="recording clients that write, for each host")
-    add("--pause", type=float, default=0.1, help="seconds between a recording client's requests")
-    add("--tls", action="store_true", help="encrypt the traffic between hosts")
-    add("--balancer", default="haproxy", choices=("haproxy", "nginx"), help="in front of the probe")
-    add("--seed", type=int, default=secrets.randbelow(10_000), help="for requests and start order")
-    add("--keep", action="store_true", help="keep the logs even if the test passes")
-    add("--inside", type=Path, help=argparse.SUPPRESS)
-    return parser.parse_args()
+class Run:
+    def __init__(self, cluster, seed):
+        self.cluster, self.chance, self._seed = cluster, random.Random(seed), seed
+        self._acknowledged, self._seen = [], None
+        self.ended = threading.Event()
+
+    def found(self):
+        hosts, began = self.cluster.hosts, time.monotonic()
+        for host in self.chance.sample(hosts, len(hosts)):
+            host.start()
+        self._wait(self._are_all_ready, "the founding")
+        print(f"founded in {time.monotonic() - began:.0f} s", flush=True)
+        self._stores = self._store_ids()
+        hosts[0].s3.create_bucket(Bucket="kept")
+        for host in hosts:
+            threading.Thread(target=self._write, args=[host], daemon=True).start()
+        self.wait_for_writes(hosts)
+        self._wait(lambda: self._is_whole(hosts[0]), "redundancy")
+
+    def play(self, name):
+        """Returns the longest time in which the other hosts acknowledged no write."""
+        fault, role = name.split(":")
+        hosts, began = self.cluster.hosts, time.monotonic()
+        self.chance.seed(f"{name} {self._seed}")
+        view = read_view(hosts[0].home)
+        primary = view.roster.find(view.primary).address
+        host = self.chance.choice([h for h in hosts if (h.name == primary) == (role == "primary")])
+        others = [one for one in hosts if one is not host]
+        with FAULTS[fault](self, host) as is_visible:
+            if is_visible:
+                self._wait(lambda: self._has_problem(others[0]), "a report of the fault")
+            self.wait_for_writes(others)
+            if is_visible:
+                assert self._has_problem(others[0]), "status has forgotten the fault"
+                print(f"  {self._seen}", flush=True)
+        host.start()
+        self._wait(self._are_all_ready, "all hosts")
+        self._wait(lambda: self._is_whole(others[0]), "a healthy status")
+        assert self._store_ids() == self._stores
+        self.read_back(host, since=began - 30)
+        verified = others[0].ask("cluster", "verify")
+        assert verified["whole"] or fault == "damaged-drive", verified  # silent until it is read
+        assert not any(verified["lost"].values()), verified
+        times = [began, *(at for at, by, _ in self._acknowledged if at > began and by in others)]
+        return max(later - earlier for earlier, later in pairwise(times))
+
+    def read_back(self, host, since=0.0):
+        for key in [key for at, _, key in self._acknowledged if at > since]:
+            assert host.s3.get_object(Bucket="kept", Key=key)["Body"].read() == content(key), key
+
+    def wait_for_writes(self, hosts, count=10):
+        start = len(self._acknowledged)
+
+        def are_enough():
+            self._seen = [by.name for _, by, _ in self._acknowledged[start:]]
+            return all(self._seen.count(host.name) >= count for host in hosts)
+
+        self._wait(are_enough, "writes")
+
+    def _write(self, host):
+        for key in (f"{host.name}/{number}" for number in count()):
+            if self.ended.wait(0.7):
+                return
+            with suppress(BotoCoreError, ClientError):
+                host.s3.put_object(Bucket="kept", Key=key, Body=content(key))
+                self._acknowledged.append((time.monotonic(), host, key))
+
+    def _are_all_ready(self):
+        assert all(one.is_running for one in self.cluster.hosts), "a start was refused"
+        return all(one.is_ready() for one in self.cluster.hosts)
+
+    def _has_problem(self, host):
+        status = host.ask("status")
+        self._seen = status.get("problems", status)
+        return status.get("state") != "healthy"
+
+    def _is_whole(self, host):
+        view = read_view(host.home)
+        self._seen = view and (view.standbys, view.health)
+        if not view or len(view.roster.voters) < 3 or any(h.faults for h in view.health.values()):
+            return False
+        if sum(one.is_synchronous for one in view.standbys) < 2 or self._has_problem(host):
+            return False
+        self._seen = host.ask("cluster", "status").get("service", {})
+        return self._seen.get("survives_a_host")
+
+    def _store_ids(self):
+        return {location.cluster_of(one.home / "keys/node.key") for one in self.cluster.hosts}
+
+    def _wait(self, condition, what):
+        def paced():
+            return condition() or time.sleep(2)
+
+        wait_for(paced, what, within_s=_WITHIN_S, tail=lambda: str(self._seen))
+
+
+def _keep_logs(cluster, directory):
+    for host in cluster.hosts:
+        with suppress(OSError):
+            (directory / host.name).mkdir(parents=True, exist_ok=True)
+            shutil.copy(host.log, directory / host.name / "output")
+            shutil.copytree(host.home / "logs", directory / host.name, dirs_exist_ok=True)
 
 
 def main():
-    options = parse_arguments()
-    if options.inside:
-        run_and_exit(options.inside, options)
-    if os.geteuid() or not all(map(balancers.find, ("ip", "unshare", options.balancer))):
-        return f"This test needs root, ip, unshare and {options.balancer}."
-    # Nothing can be fetched from inside the namespaces.
-    programs.postgresql(None)
-    programs.redis_server()
-    programs.etcd()
-    root = Path(tempfile.mkdtemp(prefix="objstore-hosts-"))
-    root.chmod(0o755)
-    print(f"Logs are in {root}, which is kept if the test fails.", flush=True)
-    status = subprocess.call(
-        [*ISOLATED, sys.executable, "-m", "tests.hosts", f"--inside={root}", *sys.argv[1:]]
-    )
-    if not status and not options.keep:
-        shutil.rmtree(root)
-    return status
+    signal.signal(signal.SIGTERM, lambda *_: sys.exit(143))
+    os.environ["PATH"] += ":/usr/sbin:/sbin"
+    parser = argparse.ArgumentParser(prog="make host-campaign", description=__doc__)
+    parser.add_argument("--round", nargs="+", choices=ROUNDS, metavar="FAULT:ROLE")
+    parser.add_argument("--slice", type=parse_slice, default="1/1", help="K/N of the rounds")
+    parser.add_argument("--seed", type=int, default=0, help="chooses the order, hosts and files")
+    parser.add_argument("--logs", type=Path, default=Path("build/hosts"))
+    options = parser.parse_args()
+    rounds = options.round or random.Random(options.seed).sample(ROUNDS, len(ROUNDS))
+    with tempfile.TemporaryDirectory(prefix="hosts-") as work:
+        Path(work).chmod(0o755)
+        with closing(Cluster(Path(work))) as cluster:
+            run = Run(cluster, options.seed)
+            try:
+                run.found()
+                for name in rounds[options.slice]:
+                    print(name, flush=True)
+                    began, gap_s = time.monotonic(), run.play(name)
+                    took_s = time.monotonic() - began
+                    print(f"  passed in {took_s:.0f} s; writes paused {gap_s:.0f} s", flush=True)
+                run.read_back(cluster.hosts[0])
+            finally:
+                run.ended.set()
+                _keep_logs(cluster, options.logs)
 
 
 if __name__ == "__main__":
-    sys.exit(main())
+    main()

@@ -70,6 +70,9 @@ def damage_parts() -> Iterator[Part]:
         for number in range(1, count + 1):
             command = ["make", "damage-sweep", f"ARGS=--part {name} --slice {number}/{count}"]
             yield Part(f"damage-{name}-{number}", command, runs_pytest=False)
+    for number in (1, 2, 3):
+        command = ["make", "host-campaign", f"ARGS=--slice {number}/3"]
+        yield Part(f"hosts-{number}", command, runs_pytest=False)
 
 
 def pytest_parts() -> list[Part]:

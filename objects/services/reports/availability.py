@@ -27,6 +27,7 @@ _UNITS: dict[str, Callable[[DriveView], Hashable]] = {
     "zone": lambda drive: drive.zone,
 }
 _STORED = {"host": "nodes", "zone": "zones"}
+_ROLLED_BACK = "SELECT substr(key, 7) FROM job WHERE family = 'scrub' AND detail ? 'rolled_back'"
 
 
 @dataclass(frozen=True, kw_only=True)
@@ -89,7 +90,7 @@ def current(stored: dict[str, Any] | None = None) -> Availability:
         )
     drives = drive_views(statements.rows(DRIVES))
     spare = _spare(stored) if stored else _surveyed_spare(drives)
-    if obstacle := _drives_obstacle("host", drives, spare):
+    if obstacle := _drives_obstacle("host", drives, spare) or _rolled_back():
         return Availability(
             members=members, survives_a_host=False, survives_a_zone=False, reason=obstacle
         )
@@ -113,6 +114,11 @@ def measure() -> None:
     metrics.service_survives.values = {
         (domain,): int(answer) for domain, answer in answers.items() if answer is not None
     }
+
+
+def _rolled_back() -> str:
+    names = ", ".join(name for (name,) in statements.rows(_ROLLED_BACK))
+    return names and f"These drives were rolled back, and a scrub finds what they lack: {names}."
 
 
 def _spare(stored: dict[str, Any]) -> dict[str, int]:

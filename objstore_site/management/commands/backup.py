@@ -45,7 +45,12 @@ from objstore_site.management.commands.rebuild import home_drives
 from objstore_site.preparation import new_copy
 from objstore_site.recovery import last_changes, report, restore
 from objstore_site.recovery import lost_database as recovery
-from objstore_site.recovery.cluster import DAMAGE_FOUND, FromBackup, flush_journal
+from objstore_site.recovery.cluster import (
+    DAMAGE_FOUND,
+    FromBackup,
+    flush_journal,
+    journaling_own_copy,
+)
 from objstore_site.running import servers_file
 from objstore_site.system.complaint import Complaint
 from storage_nodes.cluster.status_text import size_text
@@ -222,7 +227,9 @@ class Command(NounCommand):
     def _restore_cluster(self, site: Site, options: Options) -> Answer:
         if options["drive"]:
             raise CommandError("In a highly available cluster, each host offers its own drives.")
-        survey = recovery.Survey.take(site)
+        survey, salvage = recovery.Survey.take(site), None
+        if not options["accept_gaps"]:
+            survey.require_newest()  # before the plan is shown
         source = FromBackup(
             to=options["to"],
             backup_id=options["backup"],
@@ -252,7 +259,10 @@ class Command(NounCommand):
             flush_journal(is_required=not options["accept_gaps"])
         elif not options["accept_gaps"]:
             last_changes.require_clean_stop(site.home.database)
-        recovery.recover(survey, source, self.stderr.write)
+            salvage = journaling_own_copy(survey, self.stderr.write)
+        recovery.recover(
+            survey, source, self.stderr.write, salvage=salvage, accept_gaps=source.accept_gaps
+        )
         if source.found_damage:
             self._verdict = "The database is restored, but not all of its objects were found."
         if options["json"]:

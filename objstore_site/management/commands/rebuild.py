@@ -81,7 +81,7 @@ class Command(StoreCommand):
                 serve(paths, config().nodes, self.stderr.write)
                 return
             if not config().database.url:
-                self._with_own_database()
+                self._with_own_database(accept_gaps=options["accept_gaps"])
                 return
             call_command("migrate", interactive=False, verbosity=0, skip_checks=True)
             report = rebuild(
@@ -98,7 +98,7 @@ class Command(StoreCommand):
             raise CommandError(str(why)) from None
         self.stdout.write(json.dumps(asdict(report), indent=2) if options["json"] else told(report))
 
-    def _with_own_database(self) -> None:
+    def _with_own_database(self, *, accept_gaps: bool) -> None:
         """Run ourselves again beside the home's own PostgreSQL."""
         home = Home(config().home)
         home.prepare()
@@ -106,7 +106,7 @@ class Command(StoreCommand):
         site = Site.of(config())
         site = site if site and site.membership.is_ha else None
         if site:
-            recovery.require_lost_database(site)
+            recovery.require_lost_database(site, accept_gaps=accept_gaps)
         run_beside_own_database(home)
         if site:
             recovery.adopt_new_database(site)

@@ -50,7 +50,7 @@ def host(site, tmp_path):
             row.delete()
 
 
-def test_an_earlier_release_blocks_levels_and_reservations_and_a_lost_host_does_not(
+def test_an_earlier_release_blocks_levels_and_reservations_also_while_it_is_down(
     host, api, operator
 ):
     def switch_on(expect):
@@ -67,6 +67,10 @@ def test_an_earlier_release_blocks_levels_and_reservations_and_a_lost_host_does_
     switch_on(200)
     host.shutdown()
     host.server_close()
+    node = Node.objects.filter(name="rack-2")
+    node.update(state="down", features=[])
+    switch_on(409)
+    node.update(features=FEATURES)
     switch_on(200)
 
 

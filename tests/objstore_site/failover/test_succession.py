@@ -9,7 +9,7 @@ import pytest
 from objstore_site.failover.etcd import HISTORY, LEADER, PATRONI_CONFIG, STRICT, SYNC, Entry
 from objstore_site.failover.reports import Report, Standby
 from objstore_site.failover.roster import Host, Profile, Role, Roster
-from objstore_site.failover.succession import restore_voters, vouch
+from objstore_site.failover.succession import restore_voters, vouch, would_lose_commits
 
 KEYS = {
     SYNC: '{"leader": "a", "quorum": 0, "sync_standby": null}',
@@ -109,3 +109,29 @@ async def test_a_primary_stops_vouching_if_a_stranger_confirms_commits(
     await vouch(etcd, keys, SimpleNamespace(name="a"), roster, [client])
 
     assert etcd.swap.await_args_list == [mock.call(STRICT, 7, None)] * is_taken_back
+
+
+@pytest.mark.parametrize(
+    ("leader", "other_lsn", "is_running", "waits"),
+    [
+        ("a", 90, True, True),
+        ("", 90, False, True),
+        ("", 90, True, False),
+        ("b", 90, True, False),
+        ("a", 50, False, False),
+    ],
+)
+def test_a_primary_that_went_back_waits_until_it_would_lose_the_election(
+    leader, other_lsn, is_running, waits
+):
+    hosts = tuple(Host(profile=Profile(name=one, address=one), role=Role.VOTER) for one in "abc")
+    common = {"roster": Roster(is_ha=True, anchor="", hosts=hosts), "wal_timeline": 2}
+    reports = {
+        "a": Report(profile=hosts[0].profile, wal_lsn=50, **common),
+        "b": Report(
+            profile=hosts[1].profile, wal_lsn=other_lsn, has_replayed_its_wal=is_running, **common
+        ),
+    }
+    keys = {key: Entry(text.encode(), 7) for key, text in (KEYS | {LEADER: leader}).items()}
+
+    assert would_lose_commits("a", keys, reports) == waits

@@ -60,6 +60,7 @@ def agents(monkeypatch):
     found = Agents("ad")
     monkeypatch.setattr(recovery, "Agents", lambda site: found)
     monkeypatch.setattr(recovery, "offers_drives", lambda host: True)
+    monkeypatch.setattr(Survey, "has_database", False)
     return found
 
 
@@ -158,3 +159,20 @@ def test_a_failed_source_leaves_everything_as_it_was(site, agents):
     assert (site.postgres_major, data_directory.epoch(site)) == (16, 0)
     assert {(one.epoch, one.recovering) for one in agents.rosters.values()} == {(0, "")}
     assert not list(site.config.home.glob("postgresql.*"))
+
+
+def test_no_command_replaces_the_database_while_a_running_host_is_ahead(site, agents, monkeypatch):
+    ahead = Report(profile=HOSTS[1].profile, roster=ROSTER, wal_timeline=1, wal_lsn=9)
+    agents.rosters["b"] = ROSTER
+    found = Survey(site, ROSTER, agents.survey()[1] | {"b": ahead})
+    monkeypatch.setattr(Survey, "take", lambda site: found)
+
+    with pytest.raises(InvalidRequest, match="b has a newer copy"):
+        recovery.recover(found, None, print)
+    assert set(agents.rosters.values()) == {ROSTER}
+    site.store_roster(replace(ROSTER, anchor="a"))
+    data_directory.discard(site)
+    with pytest.raises(InvalidRequest, match="b has a newer copy"):
+        recovery.require_lost_database(site)
+
+    assert recovery.recover(found, lambda *_: fill(site, "16"), print, accept_gaps=True).epoch == 1

@@ -392,3 +392,21 @@ async def test_a_quiet_observer_stops_writing_but_misses_nothing(own, rows, monk
         for _ in range(3):
             await health.poll()
         assert sorted(node_states(rows).values()) == ["down", "up"]
+
+
+async def test_the_release_is_recorded_and_a_drive_that_was_rolled_back_is_scrubbed(own, rows):
+    async with watching(own, rows) as health:
+
+        async def has_marks():
+            await health.round()
+            return rows.execute("select count(last_mark) from drive").fetchone() == (2,)
+
+        await eventually(has_marks, True)
+        first = drive_ids(rows)[0]
+        later = """update drive set last_mark = last_mark || '{"position": 999999999}'"""
+        rows.execute(f"{later} where id = {first}")
+        await health.round()
+
+    scrubs = rows.execute("select key from job where detail ? 'rolled_back'").fetchall()
+    assert scrubs == [(f"drive:{first}",)]
+    assert rows.execute("select features ? 'compression' from node").fetchall() == [(True,)]
