@@ -452,7 +452,12 @@ class Agent:
             is_cloning=self._recloner.is_cloning,
             is_primary_damaged=bool(primary and primary.damage),
             wants_rebuild=repair is not None and repair.action is Action.REBUILD,
-            holds_patroni=succession.would_lose_commits(site.name, self._keys or {}, reports),
+            holds_patroni=succession.would_lose_commits(
+                site.name,
+                self._keys or {},
+                reports,
+                is_standby=(site.home.database / "standby.signal").exists(),
+            ),
         )
         replace_quickly(view_file(site.config.home), msgspec.json.encode(view))
         if primary is not None:

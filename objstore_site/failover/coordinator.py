@@ -111,6 +111,8 @@ class Coordinator:
             # Until the primary has written this, Patroni would promote any standby.
             elif json.loads(now.sync_state or b"{}").get("leader") == primary:
                 return replace(roster, anchor="")
+        elif not json.loads(now.patroni_config or b"{}").get("check_timeline"):
+            await self._configure(synchronous_settings(is_on=True))  # set by an earlier release
         elif retiree := selection.retiree(roster, now.streaming, primary):
             await self.leave_etcd(retiree)
             return roster.with_host(retiree.name, role=Role.CLIENT, etcd_id="")

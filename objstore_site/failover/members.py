@@ -124,8 +124,12 @@ def etcd_with(program: Path, own: dict[str, Any], pem: Path, authority: Path) ->
 
 
 def synchronous_settings(*, is_on: bool) -> dict[str, Any]:
-    """When on, a commit waits for any one standby, and never for none."""
-    return {"synchronous_mode": "quorum" if is_on else False, "synchronous_mode_strict": is_on}
+    """When on, a commit waits for any one standby, and never for none.
+
+    Nor is a copy of an earlier timeline promoted, whose LSN can be the highest if a rewind failed.
+    """
+    mode = "quorum" if is_on else False
+    return {"synchronous_mode": mode, "synchronous_mode_strict": is_on, "check_timeline": is_on}
 
 
 def patroni_config(site: Site, roster: Roster, max_connections: int) -> dict[str, Any]:

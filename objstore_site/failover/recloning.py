@@ -5,6 +5,7 @@ from __future__ import annotations
 import asyncio
 import logging
 from collections.abc import Mapping
+from contextlib import suppress
 from dataclasses import dataclass
 from time import monotonic
 
@@ -24,6 +25,8 @@ log = logging.getLogger("objstore_site.ha.guards")
 _WAL_GONE_S = 10.0
 _NOT_STREAMING_S = 120.0
 _STUCK_S = 900.0
+# The same if its control file is unreadable, and how often it may fail to start.
+_UNREADABLE_S, _FAILED_STARTS = 30.0, 5
 _TEST_EVERY_S = 3.0
 _RETRY_AFTER_S = 60.0
 _STOPPED_WITHIN_S = 180.0
@@ -56,6 +59,7 @@ class Recloner:
         self.wants_stop = False
         self._stalled, self._abandoned = Condition(), Condition()
         self._seen: object = None
+        self._starts: set[int] = set()
         self._next_test_at = 0.0
         self._copying: asyncio.Task[None] | None = None
         self._source = ""
@@ -109,12 +113,20 @@ class Recloner:
             return True
         lsn = now.state.received_lsn
         limit_s = _WAL_GONE_S if lsn < primary.oldest_wal_lsn else _NOT_STREAMING_S
-        if self._stalled.duration_s(True) <= (limit_s if lsn else _STUCK_S):
+        if not lsn:
+            limit_s = _STUCK_S if now.own.wal_lsn else min(_STUCK_S, _UNREADABLE_S)
+        if self._stalled.duration_s(True) <= limit_s and not self._keeps_failing(now):
             return False
         if self.is_cloning:
             await self._fail(now, "The clone does not stream either.")
             return False
         return True
+
+    def _keeps_failing(self, now: Observation) -> bool:
+        """Each attempt looks like progress. Patroni writes the settings before it."""
+        with suppress(OSError):
+            self._starts.add((self._site.home.database / "postgresql.conf").stat().st_mtime_ns)
+        return len(self._starts) > _FAILED_STARTS and not now.state.received_lsn
 
     async def _begin(self, now: Observation, primary: Report) -> None:
         holder = now.turn.value.decode() if now.turn else ""
@@ -133,6 +145,7 @@ class Recloner:
         if await self._etcd.swap(CLONING, revision, self._site.name.encode()):
             cause = "is damaged" if now.own.damage else "cannot catch up"
             log.warning("This standby %s, so it is cloned again", cause)
+            self._starts.clear()
             self.is_cloning, self._source = True, primary.profile.name
             self.activity = "It is being cloned again, beside its old copy."
             self._copying = asyncio.create_task(self._copy(now.own, primary))
@@ -172,6 +185,7 @@ class Recloner:
         if reason and reason != self.activity:
             log.warning("This standby does not stream, and keeps its copy. %s", reason)
         self.activity, self._has_clone = reason, False
+        self._starts.clear()
         self._stalled.duration_s(False)
         if self._copying is not None:
             self._copying.cancel()

@@ -65,21 +65,23 @@ async def restore_voters(
             log.warning("No standby was streaming from %s; the most advanced takes over", lost)
 
 
-def would_lose_commits(name: str, keys: Mapping[str, Entry], reports: Mapping[str, Report]) -> bool:
+def would_lose_commits(
+    name: str, keys: Mapping[str, Entry], reports: Mapping[str, Report], *, is_standby: bool
+) -> bool:
     """Whether Patroni, if started on this host, could promote a copy that has gone back in time.
 
-    It trusts the last primary while that has the lease, or while no running standby is ahead.
+    It trusts the last primary. And the crash recovery of any former one ends a WAL segment, after
+    which that copy seems to be ahead. So it starts only once another member has the lease.
     """
     own, leader = reports[name], keys.get(LEADER, Entry(b"", 0)).value.decode()
-    if own.roster.anchor or own.is_primary or (leader or _parsed(keys, SYNC).get("leader")) != name:
+    is_trusted = name in (leader, _parsed(keys, SYNC).get("leader"))
+    if own.roster.anchor or own.is_primary or leader not in ("", name):
+        return False
+    if is_standby and not is_trusted:
         return False
     names = (host.name for host in own.roster.members if host.name != name)
-    others = [reports[other] for other in names if other in reports]
-    position = own.wal_timeline, own.wal_lsn
-    ahead = [one for one in others if (one.wal_timeline, one.wal_lsn) > position]
-    if not ahead:
-        return not others
-    return bool(leader) or not any(one.has_replayed_its_wal for one in ahead)
+    others = [(one.wal_timeline, one.wal_lsn) for one in map(reports.get, names) if one]
+    return not others or max(others) > (own.wal_timeline, own.wal_lsn)
 
 
 def _are_comparable(standbys: list[Report], timeline: int) -> bool:

@@ -112,26 +112,26 @@ async def test_a_primary_stops_vouching_if_a_stranger_confirms_commits(
 
 
 @pytest.mark.parametrize(
-    ("leader", "other_lsn", "is_running", "waits"),
+    ("leader", "last", "other_lsn", "is_standby", "waits"),
     [
-        ("a", 90, True, True),
-        ("", 90, False, True),
-        ("", 90, True, False),
-        ("b", 90, True, False),
-        ("a", 50, False, False),
+        ("a", "a", 90, False, True),
+        ("", "a", 90, True, True),
+        ("", "c", 90, False, True),
+        ("", "c", 90, True, False),
+        ("b", "a", 90, False, False),
+        ("a", "a", 50, False, False),
     ],
 )
-def test_a_primary_that_went_back_waits_until_it_would_lose_the_election(
-    leader, other_lsn, is_running, waits
-):
+def test_a_primary_that_went_back_waits_for_a_successor(leader, last, other_lsn, is_standby, waits):
     hosts = tuple(Host(profile=Profile(name=one, address=one), role=Role.VOTER) for one in "abc")
     common = {"roster": Roster(is_ha=True, anchor="", hosts=hosts), "wal_timeline": 2}
     reports = {
         "a": Report(profile=hosts[0].profile, wal_lsn=50, **common),
-        "b": Report(
-            profile=hosts[1].profile, wal_lsn=other_lsn, has_replayed_its_wal=is_running, **common
-        ),
+        "b": Report(profile=hosts[1].profile, wal_lsn=other_lsn, **common),
     }
-    keys = {key: Entry(text.encode(), 7) for key, text in (KEYS | {LEADER: leader}).items()}
+    keys = {
+        key: Entry(text.encode(), 7)
+        for key, text in {LEADER: leader, SYNC: json.dumps({"leader": last})}.items()
+    }
 
-    assert would_lose_commits("a", keys, reports) == waits
+    assert would_lose_commits("a", keys, reports, is_standby=is_standby) == waits
