@@ -12,6 +12,7 @@ import json
 import logging
 from collections.abc import Awaitable, Callable, Mapping
 from dataclasses import dataclass
+from time import monotonic
 from typing import Any
 
 from msgspec.structs import replace
@@ -24,6 +25,8 @@ from objstore_site.failover.roster import Host, Role, Roster
 from objstore_site.failover.selection import MEMBERS
 
 log = logging.getLogger("objstore_site.ha.coordinator")
+
+_LEARN_S = 120.0
 
 
 @dataclass(frozen=True, kw_only=True)
@@ -49,6 +52,7 @@ class Coordinator:
     def __init__(self, etcd: Etcd, configure: Callable[[dict[str, Any]], Awaitable[None]]) -> None:
         self._etcd = etcd
         self._configure = configure
+        self._learning_since: dict[str, float] = {}
 
     async def step(self, now: Situation) -> Roster:
         """The next roster, which equals the present one if nothing in it has to change."""
@@ -93,7 +97,10 @@ class Coordinator:
     async def _grow(self, now: Situation, members: list[Member]) -> Roster:
         roster, primary = now.roster, now.own.profile.name
         if learner := next((one for one in members if one.is_learner), None):
-            await self._etcd.promote(learner)  # refused until it has caught up
+            if monotonic() - self._learning_since.setdefault(learner.id, monotonic()) > _LEARN_S:
+                await self._etcd.remove(learner)  # it may have lost its data, and gets a new seat
+            else:
+                await self._etcd.promote(learner)  # refused until it has caught up
             return await self._align(now, await self._etcd.members())
         ready = [
             host for host in roster.members if not host.runs_etcd and host.name in now.streaming

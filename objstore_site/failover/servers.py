@@ -11,6 +11,7 @@ import sys
 from contextlib import suppress
 from dataclasses import replace
 from pathlib import Path
+from time import monotonic
 
 import psycopg
 import yaml
@@ -48,7 +49,7 @@ from objstore_site.system.complaint import Complaint, RestartNeeded
 from objstore_site.system.installation import REPOSITORY
 from objstore_site.system.marks import MARK
 
-_STOP_WITHIN_S = 60.0
+_STOP_WITHIN_S, _ASK_AGAIN_S = 60.0, 120.0
 _ETCD_ATTEMPTS = 3
 _NO_DAMAGE = re.compile("no space left|quota|bind: |permission denied|read-only|no such host")
 
@@ -72,6 +73,7 @@ class ClusterServers:
         self._needs_reload = False
         self._patroni_voters: set[str] = set()
         self._announced: Servers | None = None
+        self._ask_again_at = monotonic() + _ASK_AGAIN_S
 
     @classmethod
     def of(cls, config: Config) -> ClusterServers | None:
@@ -178,6 +180,9 @@ class ClusterServers:
         view = read_view(self.site.config.home)
         if view is None or self._announced is None:
             return self._failure() or "the agent to start"
+        is_alone = len(view.up) == 1 < len(view.roster.members) and not view.roster.anchor
+        if is_alone and monotonic() > self._ask_again_at and self.site.config.cluster.listed_as:
+            raise RestartNeeded  # its password may be outdated, which a start finds out
         url = self.site.database_url(view.roster, view.primary)
         with suppress(psycopg.OperationalError):
             # Hosts of an earlier release have no agent to say that they run the primary.

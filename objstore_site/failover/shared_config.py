@@ -6,7 +6,7 @@ from collections.abc import Mapping
 from typing import Any
 
 # The coordinator sets these by the number of members.
-_NOT_DEFAULTS = ("synchronous_mode", "synchronous_mode_strict")
+_NOT_DEFAULTS = ("synchronous_mode", "synchronous_mode_strict", "check_timeline")
 
 
 def changes(

@@ -32,16 +32,20 @@ _LEADER = b"/service/objstore/leader"
 
 def should_stop(stalled_s: float, reports: list[dict[str, Any]]) -> bool:
     """`reports` are those of the other members that answer."""
-    able = [
-        one
-        for one in reports
-        if one.get("can_write") and one["has_quorum"] and one["wal_lsn"] and not one["damage"]
-    ]
+    able = list(filter(_can_take_over, reports))
     if any(one["is_failover_paused"] or one["roster"]["recovering"] for one in reports):
         return False
     if stalled_s < STOP_AMONG_SLOW_AFTER_S:
         able = [one for one in able if one["is_steady"]]
     return stalled_s >= STOP_AFTER_S and len(able) >= NEEDED_STANDBYS
+
+
+def _can_take_over(report: dict[str, Any]) -> bool:
+    """A standby of a hung primary may have stopped streaming, but its server runs."""
+    if not report.get("can_write") or report["damage"] or report["is_cloning"]:
+        return False
+    is_running = report["is_streaming"] or report["has_replayed_its_wal"] or report["is_primary"]
+    return bool(is_running and report["has_quorum"])
 
 
 def process_fields(pid: int | str) -> list[str]:
@@ -82,6 +86,8 @@ class Watchdog:
 
     def hear(self, state: dict[str, Any]) -> None:
         """Take the agent's line."""
+        if state["is_primary"] and not self._state.get("is_primary"):
+            self._stalled_s = min(self._stalled_s, REPORT_AFTER_S)  # time for a switchover
         self._state = state
         if not state["fault"]:
             self._stalled_s, self._has_stopped = 0.0, False

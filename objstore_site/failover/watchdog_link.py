@@ -47,6 +47,7 @@ class WatchdogLink:
             self._resolve_at = monotonic() + _RESOLVE_EVERY_S
             self._in_background(asyncio.create_task(self._resolve(roster)))
         fails_over = not (roster.anchor or roster.recovering or own.is_failover_paused)
+        fails_over = fails_over and len(roster.voters) > watchdog.NEEDED_STANDBYS
         if fault == IS_FULL and own.is_primary and fails_over:
             self._switch_over(own, peers)
         others = [one.profile for one in roster.members if one.name != site.name]

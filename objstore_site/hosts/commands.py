@@ -22,7 +22,7 @@ from objstore_core.jobs.progress_bar import wait_with_progress
 from objstore_core.tenants import audit
 from objstore_site.failover import conversion, members
 from objstore_site.failover.site import Site
-from objstore_site.home import membership
+from objstore_site.home import membership, record
 from objstore_site.hosts import maintenance, removal, shared_settings
 from objstore_site.keys import cluster_password
 from objstore_site.recovery import lost_database as recovery
@@ -190,6 +190,12 @@ def _rotate_after_removal(command: NounCommand, name: str) -> bool:
 
 def _what_a_removed_host_knows(site: Site | None, *, is_rotated: bool) -> str:
     keys = "the store's keys: wipe its home, or rotate them with `objstore keys`."
+    if config().home.joinpath(record.FILE).exists():  # `objstore server` has made this home
+        keys += (
+            " If the hosts are listed in their command, its secret lets the host in again. To shut"
+            " it out, first restart all others with a new secret, and only then rotate the"
+            " password and the keys."
+        )
     if is_rotated:
         return f"The cluster's password is rotated. The host still knows {keys}"
     if site is None:
@@ -282,8 +288,8 @@ def _recover(options: Options) -> Answer:
         recovery.BACKUP: backup,
     }
     salvage = salvaging(_say, accept_gaps=options["accept_gaps"]) if survey.own_damage else None
-    if not (salvage or gaps or chosen == recovery.STANDBY):
-        salvage = journaling_own_copy(survey, _say)
+    if not (salvage or chosen == recovery.STANDBY):
+        salvage = journaling_own_copy(survey, _say, accept_gaps=bool(gaps))
     roster = recovery.recover(
         survey, sources[chosen], _say, salvage=salvage, accept_gaps=bool(gaps)
     )

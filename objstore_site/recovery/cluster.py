@@ -27,6 +27,7 @@ from objstore_site.home.drives import all_drives
 from objstore_site.recovery import last_changes
 from objstore_site.recovery.lost_database import Source, Survey
 from objstore_site.recovery.restore import Restored, consequence, open_drives
+from objstore_site.system.waiting import NotInTime
 from storage_nodes.journal.rebuild import history
 from storage_nodes.journal.rebuild.directories import Directory
 from storage_nodes.node import trash
@@ -140,7 +141,9 @@ def salvaging(say: Callable[[str], None], *, accept_gaps: bool = False) -> Sourc
     return salvage
 
 
-def journaling_own_copy(survey: Survey, say: Callable[[str], None]) -> Source | None:
+def journaling_own_copy(
+    survey: Survey, say: Callable[[str], None], *, accept_gaps: bool
+) -> Source | None:
     """For `recover` from a backup or the journal, which may lack a standby's last commits."""
 
     def salvage(site: Site, nodes: Sequence[str]) -> None:
@@ -155,12 +158,13 @@ def journaling_own_copy(survey: Survey, say: Callable[[str], None]) -> Source | 
             server.stop()
             if not last_changes.salvage(copy, directories, say):
                 raise RuntimeError("It does not start.")
-        except (StoreError, RuntimeError, DatabaseDamaged) as error:
-            raise InvalidRequest(
-                "This host's copy of the database may have commits that the journal lacks."
-                f" {getattr(error, 'message', error)} The cluster is as it was. To go on without"
-                " them, add --accept-gaps."
-            ) from None
+        except (StoreError, RuntimeError, DatabaseDamaged, OSError, NotInTime) as error:
+            problem = "This host's copy of the database may have commits that the journal lacks."
+            problem += f" {getattr(error, 'message', error)}"
+            if not accept_gaps:
+                remedy = "The cluster is as it was. To go on without them, add --accept-gaps."
+                raise InvalidRequest(f"{problem} {remedy}") from None
+            say(problem)
         finally:
             directories.clear()  # unlocks the drives
             shutil.rmtree(copy, ignore_errors=True)

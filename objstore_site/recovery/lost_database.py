@@ -36,6 +36,10 @@ STANDBY, JOURNAL, BACKUP = "standby", "journal", "backup"
 _PAUSED_WITHIN_S = 240.0
 # The pause must win over revisions that hosts which are down have seen.
 _REVISION_LEAD = 1000
+_REMEDY = (
+    "Start the other hosts, or run `objstore cluster recover` there. To give up its last commits,"
+    " add --accept-gaps."
+)
 
 # Fills this home's empty data directory. It gets the URLs at which other hosts offer their drives.
 Source = Callable[[Site, Sequence[str]], None]
@@ -151,11 +155,7 @@ class Survey:
     def require_newest(self) -> None:
         """The gate. With a running primary, the command flushes the journal instead."""
         if not self.has_database:
-            remedy = (
-                "Start the other hosts, or run `objstore cluster recover` there. To give up its"
-                " last commits, add --accept-gaps."
-            )
-            gate.require_newest(self.site, self.roster, self.reports, remedy)
+            gate.require_newest(self.site, self.roster, self.reports, _REMEDY)
 
     @property
     def has_own_copy(self) -> bool:
@@ -180,13 +180,19 @@ def recover(
             fcntl.flock(lock, fcntl.LOCK_EX | fcntl.LOCK_NB)
         except BlockingIOError:
             raise InvalidRequest("A recovery is already running on this host.") from None
-        if not accept_gaps:
-            survey.require_newest()
-        return _recover(survey, source, say, salvage)
+        is_gated = not (accept_gaps or primary_of(survey.roster, survey.reports))
+        if is_gated:
+            gate.require_newest(survey.site, survey.roster, survey.reports, _REMEDY)
+        return _recover(survey, source, say, salvage, is_gated=is_gated)
 
 
 def _recover(
-    survey: Survey, source: Source | None, say: Callable[[str], None], salvage: Source | None
+    survey: Survey,
+    source: Source | None,
+    say: Callable[[str], None],
+    salvage: Source | None,
+    *,
+    is_gated: bool,
 ) -> Roster:
     site, agents = survey.site, Agents(survey.site)
     if source is None and not survey.has_own_copy:
@@ -207,6 +213,8 @@ def _recover(
         say("Waiting for the hosts to pause.")
         nodes = _wait_until_paused(survey, agents, paused, needs_drives=source is not None)
         data_directory.undo_replacement(site)
+        if is_gated:  # a host may have started, or have been promoted, since the survey
+            gate.require_newest(site, paused, agents.survey(survey.others)[1], _REMEDY)
         if salvage:
             salvage(site, nodes)
         if source and (

@@ -1008,7 +1008,7 @@ BEGIN
         node_id = the_node, path = s.path, reason = s.reason, last_seen = now(), gone_since = NULL,
         size_bytes = s.size, free_bytes = s.free, trash_bytes = coalesce(s.trash, 0), device = s.device,
         disks = s.disks, purged_until = coalesce(to_timestamp(s.purged_until), d.purged_until),
-        last_mark = s.mark,
+        last_mark = coalesce(s.mark, d.last_mark),
         state = CASE
             WHEN s.state = 'fenced' THEN 'fenced'
             WHEN d.draining THEN 'draining'
@@ -1745,7 +1745,7 @@ BEGIN
         node_id = the_node, path = s.path, reason = s.reason, last_seen = now(), gone_since = NULL,
         size_bytes = s.size, free_bytes = s.free, trash_bytes = coalesce(s.trash, 0), device = s.device,
         disks = s.disks, purged_until = coalesce(to_timestamp(s.purged_until), d.purged_until),
-        last_mark = s.mark,
+        last_mark = coalesce(s.mark, d.last_mark),
         state = CASE
             WHEN s.state = 'fenced' THEN 'fenced'
             WHEN d.draining THEN 'draining'

@@ -121,6 +121,12 @@ def _risks(cluster: dict[str, Any], *, is_complete: bool) -> Iterator[Problem]:
         yield Problem(State.WARNING, text, "Give each drive its own disk for data that matters.")
     if is_complete and not _survives(cluster)["drives"]:
         yield Problem(State.WARNING, "Some data has no redundancy.", "Run `objstore doctor`.")
+    full_groups = {group["name"] for group in cluster["groups"] if group["full"]}
+    for one in () if cluster["full"] else cluster["drives"]:
+        has_room = one["free_bytes"] + one["trash_bytes"] or not one["size_bytes"]
+        if one["state"] == "active" and not has_room and one["group"] not in full_groups:
+            text = f"Drive {one['id']} at {one['path']} is full, so new data goes to fewer drives."
+            yield Problem(State.WARNING, text, "`objstore cluster space` shows what fills it.")
     for group in cluster["groups"]:
         if group["full"] and not cluster["full"]:
             text = f"The drive group {group['name']} is full."

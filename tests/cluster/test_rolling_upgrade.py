@@ -77,8 +77,9 @@ def upgrade(host):
     host.start()
 
 
-def test_no_request_fails_while_a_highly_available_cluster_of_b1a71524_is_upgraded(tmp_path):
-    check_out("b1a71524", tmp_path)
+@pytest.mark.parametrize("release", ["b1a71524", "afb25c72"])
+def test_no_request_fails_while_a_highly_available_cluster_is_upgraded(tmp_path, release):
+    check_out(release, tmp_path)
     with cluster_of_hosts() as cluster:
         first, second, third = hosts = [cluster.new_host() for _ in range(3)]
         for host in hosts:

@@ -3,12 +3,14 @@
 import argparse
 import os
 import random
+import re
 import shutil
 import signal
 import sys
 import tempfile
 import threading
 import time
+import traceback
 from contextlib import closing, suppress
 from itertools import count, pairwise
 from pathlib import Path
@@ -59,12 +61,12 @@ class Run:
         primary = view.roster.find(view.primary).address
         host = self.chance.choice([h for h in hosts if (h.name == primary) == (role == "primary")])
         others = [one for one in hosts if one is not host]
-        with FAULTS[fault](self, host) as is_visible:
-            if is_visible:
-                self._wait(lambda: self._has_problem(others[0]), "a report of the fault")
+        with FAULTS[fault](self, host) as pattern:
+            if pattern:
+                self._wait(lambda: self._has_problem(others[0], pattern), "a report of the fault")
             self.wait_for_writes(others)
-            if is_visible:
-                assert self._has_problem(others[0]), "status has forgotten the fault"
+            if pattern:
+                assert self._has_problem(others[0], pattern), "status has forgotten the fault"
                 print(f"  {self._seen}", flush=True)
         host.start()
         self._wait(self._are_all_ready, "all hosts")
@@ -102,10 +104,10 @@ class Run:
         assert all(one.is_running for one in self.cluster.hosts), "a start was refused"
         return all(one.is_ready() for one in self.cluster.hosts)
 
-    def _has_problem(self, host):
+    def _has_problem(self, host, pattern=""):
         status = host.ask("status")
         self._seen = status.get("problems", status)
-        return status.get("state") != "healthy"
+        return status.get("state") != "healthy" and re.search(pattern, str(self._seen))
 
     def _is_whole(self, host):
         view = read_view(host.home)
@@ -135,6 +137,26 @@ def _keep_logs(cluster, directory):
             shutil.copytree(host.home / "logs", directory / host.name, dirs_exist_ok=True)
 
 
+def _play_on_one_cluster(rounds, seed, logs):
+    """Removes each round that passes from the list."""
+    with tempfile.TemporaryDirectory(prefix="hosts-") as work:
+        Path(work).chmod(0o755)
+        with closing(Cluster(Path(work))) as cluster:
+            run = Run(cluster, seed)
+            try:
+                run.found()
+                while rounds:
+                    print(rounds[0], flush=True)
+                    began, gap_s = time.monotonic(), run.play(rounds[0])
+                    took_s = time.monotonic() - began
+                    print(f"  passed in {took_s:.0f} s; writes paused {gap_s:.0f} s", flush=True)
+                    del rounds[0]
+                run.read_back(cluster.hosts[0])
+            finally:
+                run.ended.set()
+                _keep_logs(cluster, logs)
+
+
 def main():
     signal.signal(signal.SIGTERM, lambda *_: sys.exit(143))
     os.environ["PATH"] += ":/usr/sbin:/sbin"
@@ -145,22 +167,15 @@ def main():
     parser.add_argument("--logs", type=Path, default=Path("build/hosts"))
     options = parser.parse_args()
     rounds = options.round or random.Random(options.seed).sample(ROUNDS, len(ROUNDS))
-    with tempfile.TemporaryDirectory(prefix="hosts-") as work:
-        Path(work).chmod(0o755)
-        with closing(Cluster(Path(work))) as cluster:
-            run = Run(cluster, options.seed)
-            try:
-                run.found()
-                for name in rounds[options.slice]:
-                    print(name, flush=True)
-                    began, gap_s = time.monotonic(), run.play(name)
-                    took_s = time.monotonic() - began
-                    print(f"  passed in {took_s:.0f} s; writes paused {gap_s:.0f} s", flush=True)
-                run.read_back(cluster.hosts[0])
-            finally:
-                run.ended.set()
-                _keep_logs(cluster, options.logs)
+    left, failures = rounds[options.slice], 0
+    while left:
+        try:
+            _play_on_one_cluster(left, options.seed, options.logs / str(failures))
+        except Exception:
+            traceback.print_exc()
+            left, failures = left[1:], failures + 1
+    return failures
 
 
 if __name__ == "__main__":
-    main()
+    sys.exit(main())

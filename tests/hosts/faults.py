@@ -1,4 +1,4 @@
-"""What can happen to one host. Each yields whether status must now report a problem."""
+"""What can happen to one host. Each yields a pattern for what status must report, if any."""
 
 import signal
 from contextlib import contextmanager
@@ -25,7 +25,7 @@ def _wiped(part, run, host):
     for disk in host.disks[part]:
         disk.wipe()
     host.start()
-    yield False
+    yield ""
 
 
 @contextmanager
@@ -39,7 +39,7 @@ def _rolled_back(run, host):
     for disk in host.disks:
         disk.roll_back()
     host.start()
-    yield False
+    yield ""
 
 
 @contextmanager
@@ -48,25 +48,25 @@ def _moved(run, host):
     host.ip = str(ip_address(host.ip) + 256)
     run.cluster.publish_names()
     host.start()
-    yield False
+    yield ""
 
 
 @contextmanager
 def _full(index, run, host):
     with host.disks[index].full():
-        yield True
+        yield "is full"
 
 
 @contextmanager
 def _hung(index, run, host):
     with host.disks[index].frozen():
-        yield True
+        yield "hang"
 
 
 @contextmanager
 def _read_only(index, run, host):
     host.disks[index].make_read_only()
-    yield True
+    yield "takes no writes|is down"
     host.kill()
     host.disks[index].check()
 
@@ -80,7 +80,7 @@ def _damaged(pattern, run, host):
     print(f"  {fault} of {file.name}", flush=True)
     damage.apply(fault, file, run.chance)
     host.start()
-    yield False
+    yield ""
 
 
 FAULTS = {

@@ -163,6 +163,7 @@ class Cluster:
         self._names_file.write_text("\n".join(lines) + "\n")
 
     def close(self):
+        shell("umount", "--lazy", "/etc/hosts")
         for host in self.hosts:
             host.kill()
         for disk in (disk for host in self.hosts for disk in host.disks):

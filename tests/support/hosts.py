@@ -38,7 +38,7 @@ class Host(LocalStore):
 
     @property
     def endpoint(self):
-        return f"http://127.0.0.1:{self.environment()['OBJSTORE_S3_PORT']}"
+        return f"http://{self.s3_host}:{self.environment()['OBJSTORE_S3_PORT']}"
 
     def make_directories(self):
         for drive in self.drives:

@@ -69,7 +69,7 @@ class LocalStore:
     """One store; its processes are children of one runner."""
 
     def __init__(self, home: Path, settings: Mapping[str, str] = SMALL) -> None:
-        self.home = home
+        self.home, self.s3_host = home, "127.0.0.1"
         self.run_command = [sys.executable, "-m", "objstore_site.local"]
         self.manage_command = [sys.executable, "manage.py"]
         self.directory = REPOSITORY
@@ -143,7 +143,7 @@ class LocalStore:
     def is_ready(self) -> bool:
         """Does `/ready` say so now?"""
         scheme = "https" if self._settings.get("OBJSTORE_TLS_CERT_FILE") else "http"
-        return _status(f"{scheme}://127.0.0.1:{self._ports[0]}/ready") == 200
+        return _status(f"{scheme}://{self.s3_host}:{self._ports[0]}/ready") == 200
 
     def wait_until_ready(self) -> None:
         def is_ready() -> bool:

@@ -259,7 +259,8 @@ class Command(NounCommand):
             flush_journal(is_required=not options["accept_gaps"])
         elif not options["accept_gaps"]:
             last_changes.require_clean_stop(site.home.database)
-            salvage = journaling_own_copy(survey, self.stderr.write)
+        if not is_running:
+            salvage = journaling_own_copy(survey, self.stderr.write, accept_gaps=source.accept_gaps)
         recovery.recover(
             survey, source, self.stderr.write, salvage=salvage, accept_gaps=source.accept_gaps
         )

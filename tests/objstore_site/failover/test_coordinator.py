@@ -184,3 +184,20 @@ async def test_it_converges_although_the_coordinator_is_killed_before_it_publish
     assert len(world.etcd) == len(world.roster.voters) == expected
     assert bool(world.config.get("synchronous_mode")) == (expected == 3)
     assert all(host.role is not Role.LEARNER for host in world.roster.hosts)
+
+
+async def test_a_learner_that_never_catches_up_gets_a_new_seat(monkeypatch):
+    world = World()
+    world.start(profile("b"), profile("c"))
+    with monkeypatch.context() as patch:
+        patch.setattr("objstore_site.failover.coordinator._LEARN_S", -1)
+        await world.settle()
+    assert len(world.roster.voters) == 1
+
+    assert set((await world.settle()).values()) == {"voter"}
+
+
+async def test_a_cluster_of_an_earlier_release_begins_to_check_timelines(three):
+    del three.config["check_timeline"]
+    await three.settle()
+    assert three.config["check_timeline"]

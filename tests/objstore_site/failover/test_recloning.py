@@ -1,6 +1,7 @@
 """A clone in progress outlasts a moment without news from the primary."""
 
 import asyncio
+import os
 
 from objstore_core.base.config import Config
 from objstore_site.failover import recloning
@@ -55,3 +56,29 @@ async def test_a_clone_is_given_up_for_another_primary_but_not_for_a_late_report
     assert await is_cloning_with(None)
     assert await is_cloning_with("b")
     assert not await is_cloning_with("c")
+
+
+async def test_a_standby_that_keeps_failing_to_start_is_cloned(tmp_path, monkeypatch):
+    config = Config.from_env({"OBJSTORE_HOME": str(tmp_path)})
+    joining.init(config, "127.0.0.1", "a", use_ha=False)
+    site = Site.of(config)
+    site.home.database.mkdir()
+    (settings := site.home.database / "postgresql.conf").touch()
+    monkeypatch.setattr(recloning, "Source", EndlessSource)
+    monkeypatch.setattr(recloning, "_TEST_EVERY_S", 0)
+    roster, recloner = site.stored_roster(), recloning.Recloner(site, Etcd())
+    seen = {
+        "own": Report(profile=site.profile, roster=roster, has_quorum=True, wal_lsn=9),
+        "primary": Report(profile=Profile(name="b", address="b"), roster=roster),
+    }
+
+    for attempt in [0] * 10 + [1, 2, 3, 4, 5]:
+        assert not recloner.is_cloning
+        os.utime(settings, (attempt, attempt))
+        await recloner.check(
+            recloning.Observation(
+                state=DatabaseState(), reports={}, turn=None, work=attempt, **seen
+            )
+        )
+
+    assert recloner.is_cloning

@@ -22,7 +22,7 @@ from objstore_site.failover.roster import Host, Profile, Role, Roster
 
 HOSTS = tuple(Host(profile=Profile(name=one, address=one), role=Role.VOTER) for one in "abc")
 ROSTER = Roster(is_ha=True, anchor="", hosts=HOSTS)
-ABLE = {"can_write": True, "is_steady": True, "has_quorum": True, "wal_lsn": 9}
+ABLE = {"can_write": True, "is_steady": True, "has_quorum": True, "is_streaming": True}
 
 
 def standby(**fields):
@@ -36,7 +36,9 @@ def standby(**fields):
         ({"is_steady": False}, 90),
         ({"can_write": False}, None),
         ({"has_quorum": False}, None),
-        ({"wal_lsn": 0}, None),
+        ({"is_streaming": False, "has_replayed_its_wal": True}, 20),
+        ({"is_streaming": False}, None),
+        ({"is_cloning": True}, None),
         ({"damage": "A page is lost."}, None),
         ({"is_failover_paused": True}, None),
     ],
