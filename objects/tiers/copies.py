@@ -18,6 +18,7 @@ from objects.metadata.found import Found
 from objects.models import RemoteCopy, Transfer
 from objects.store import Store
 from objects.tiers import remote, transfers
+from objects.tiers.read_lease import IS_LEASED
 from objects.tiers.registered import checked_tier
 from objects.tiers.stream import StoredRange
 from objstore_core.base import clock
@@ -36,19 +37,23 @@ STEP_S = 2.0
 
 # Until the release is journaled, a rebuild would bring back the version that needs the copy.
 # A row may be stale, so any version that names the copy keeps it. Two indexes are asked.
-_DELETABLE = """
+_DELETABLE = f"""
     SELECT r.* FROM remote_copy r, journal_state s
      WHERE r.state = 'released' AND r.tier_id = %s AND r.id > %s AND r.changed <= %s
-       AND (r.problem = '' OR r.checked < %s)
+       AND (r.problem = '' OR r.checked < %s) AND {IS_LEASED} IS NOT TRUE
        AND s.snapshot IS NOT NULL AND s.origin = journal_origin() AND (SELECT may_collect())
        AND r.id::text NOT IN (
-           SELECT c.body #>> '{row,id}' FROM change c
+           SELECT c.body #>> '{{row,id}}' FROM change c
             WHERE c.xid >= (SELECT journal_covers()) AND c.body ->> 'table' = 'remote_copy')
        AND r.id::text IS DISTINCT FROM
            (SELECT tiering ->> 'copy' FROM version WHERE same(id, r.version_id))
        AND NOT EXISTS (
            SELECT FROM version WHERE tiering ? 'copy' AND tiering ->> 'copy' = r.id::text)
      ORDER BY r.id LIMIT 100
+"""
+_IS_READ = f"""
+    SELECT EXISTS (SELECT FROM remote_copy
+                    WHERE state = 'released' AND tier_id = %s AND changed <= %s AND {IS_LEASED})
 """
 _RETRY_DELETE_AFTER = timedelta(hours=1)
 
@@ -131,6 +136,13 @@ def deletable(
     ):
         after = page[-1].id
         yield from page
+
+
+def needs_another_pass(tier_name: str, emptied_at: datetime) -> bool:
+    """Whether a download keeps a copy from before `emptied_at`, or has just let go of one."""
+    if statements.one(_IS_READ, tier_name, emptied_at):
+        return True
+    return any(deletable(tier_name, UUID(int=0), emptied_at=emptied_at))
 
 
 async def delete_step(store: Store, copy: RemoteCopy, index: int) -> int | None:

@@ -2,7 +2,7 @@
 
 from __future__ import annotations
 
-from collections.abc import Sequence
+from collections.abc import Callable, Sequence
 from functools import partial
 from operator import attrgetter
 from uuid import UUID
@@ -10,7 +10,7 @@ from uuid import UUID
 from objects.metadata.found import Found, VersionView, locations_of
 from objects.segments import Buffer, Located, Stream
 from objects.store import Store
-from objects.tiers import remote
+from objects.tiers import read_lease, remote
 from objects.tiers.registered import open_tier
 from objstore_core.base.db.pools import MISC
 from objstore_core.base.errors import DataLost, NotEnoughShards, TierUnavailable
@@ -172,9 +172,12 @@ class _RemoteStream:
     def __init__(self, store: Store, copy_id: UUID, start: int, stop: int) -> None:
         self._store, self._copy_id, self._at, self._stop = store, copy_id, start, stop
         self._chunk = memoryview(b"")
+        self._end_lease: Callable[[], object] | None = None
 
     async def next(self) -> bytes:
         if not self._chunk and self._at < self._stop:
+            if self._end_lease is None:
+                self._end_lease = read_lease.hold(self, self._store.lanes, self._copy_id)
             row = await self._store.lanes.fetch_one(MISC, _COPY, (self._copy_id,))
             if row is None:
                 raise TierUnavailable("The remote copy no longer exists.")
@@ -188,6 +191,8 @@ class _RemoteStream:
 
     async def close(self) -> None:
         self._chunk, self._at = memoryview(b""), self._stop
+        if self._end_lease is not None:
+            self._end_lease()
 
     async def _get(self, tier_name: str, index: int) -> bytes:
         tier = await open_tier(self._store, tier_name)

@@ -16,7 +16,7 @@ from django.test import Client
 from objects import blocking
 from objects.models import RemoteCopy, Transfer
 from objects.services.tiers import moves, relocation, report, upkeep
-from objects.tiers import copies, remote
+from objects.tiers import copies, read_lease, remote, stream
 from objects.tiers.backends.filesystem import PrivateFileSystemStorage
 from objstore_api.dashboard import attention
 from objstore_core.base import clock
@@ -36,6 +36,7 @@ from tests.support.in_process.tiered import (
     run_due,
     run_pass,
 )
+from tests.support.local_store import wait_for
 from tests.support.work import perform
 from workers.handlers.tiers.scrub_remote import scrub_remote
 
@@ -99,6 +100,44 @@ def test_blobs_stay_for_the_trash_period_unless_space_is_reclaimed(tiered):
         copies.empty_trash()
         run_due(Job.objects.get(family="collect_remote", subject=tiered.cold))
     assert tiered.blobs() == []
+
+
+def test_reclaiming_waits_for_a_stalled_download_and_then_deletes_its_blobs(tiered, monkeypatch):
+    async def begin(store):
+        download = stream._RemoteStream(store, copy.id, 0, copy.size)
+        return download, await download.next()
+
+    async def read_rest(store):
+        pieces = []
+        while piece := await download.next():
+            pieces.append(piece)
+        await download.close()
+        return b"".join(pieces)
+
+    monkeypatch.setattr(read_lease, "RENEW_EVERY_S", 0.02)
+    tiered.archive("read", CONTENT)
+    copy, blobs = RemoteCopy.objects.get(tier=tiered.cold), tiered.blobs()
+    tiered.archive("unread", b"x")
+    download, first = blocking.call(begin)
+    for key in ("read", "unread"):
+        tiered.s3("DELETE", key, expect=204)
+    mark_journaled()
+    leased = RemoteCopy.objects.filter(id=copy.id, checked__gt=F("changed"))
+    wait_for(leased.exists, "the lease")
+    lane = Job.objects.filter(family="collect_remote", subject=tiered.cold)
+
+    def expire_and_collect():
+        leased.update(checked=F("changed"))
+        run_due(lane.get())
+        return not tiered.blobs()
+
+    with override(jobs={"grace_s": 0.0}):
+        copies.empty_trash()
+        run_due(lane.get())
+        assert tiered.blobs() == blobs
+        assert first + blocking.call(read_rest) == CONTENT
+        wait_for(expire_and_collect, "the deletion")
+    assert not lane.exists()
 
 
 def test_a_delete_that_did_nothing_is_reported_and_holds_back_no_other(tiered, monkeypatch):

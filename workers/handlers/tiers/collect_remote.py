@@ -15,7 +15,7 @@ from objects.models import RemoteCopy
 from objects.tiers import copies, transfers
 from objects.tiers.registered import open_tier, remote_names
 from objstore_core.jobs.catalogue import COLLECT_REMOTE
-from objstore_core.jobs.step import Step
+from objstore_core.jobs.step import NotYet, Step
 from workers.helpers import lanes
 from workers.helpers.tier_place import TierPlace
 from workers.runtime.context import Context
@@ -62,6 +62,10 @@ def _collect(tier_name: str, cursor: Any, context: Context) -> Iterator[Step]:
             else:
                 cursor = cursor | {"at": {str(copy.id): index}}
             yield Step(done=cursor["done"], cursor=cursor)
+    emptied_at = context.detail.get("emptied_at")
+    if emptied_at and copies.needs_another_pass(tier_name, datetime.fromisoformat(emptied_at)):
+        yield Step(done=cursor["done"], cursor=cursor | {"after": str(_FIRST)})
+        raise NotYet("waiting for downloads of deleted objects", after_s=15)
 
 
 def _deletable(tier_name: str, after: UUID, context: Context) -> Iterator[RemoteCopy]:
