@@ -20,6 +20,7 @@ from objstore_core.base.io.ballast import (
 # Two WAL segments, and as much again for logs and table pages.
 SIZE_BYTES = 64 << 20
 _SMALL_DISK_BYTES = 4 << 30  # gets half of it
+_LOW_BYTES = 2 << 30
 # A WAL segment and some pages.
 _WORKING_BYTES = 24 << 20
 # A start may have to create the database again.
@@ -32,6 +33,19 @@ def keep(home: Path) -> None:
     with suppress(OSError):
         (home / FILE).touch()
     refill(home, leave_bytes=_START_BYTES, leave_inodes=_INODES)
+
+
+def adopt(home: Path, reserve_bytes: int | None) -> None:
+    """Give a home its first ballast.
+
+    A store whose reserve is set to less, as a temporary one's is, gets it once the disk runs low.
+    """
+    with suppress(OSError):
+        if (home / FILE).exists():
+            return
+        is_frugal = reserve_bytes is not None and reserve_bytes < SIZE_BYTES
+        if not is_frugal or shutil.disk_usage(home).free < _LOW_BYTES:
+            keep(home)
 
 
 def refill(

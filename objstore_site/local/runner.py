@@ -114,6 +114,7 @@ class Runner:
         if ended := marks.end_marked(self.home.path, grace_s=ORPHANS_GRACE_S):
             self.terminal.say(f"Stopped processes left over from an earlier run: {len(ended)}.")
         run_files.discard_damaged(self.home.path)
+        ballast.adopt(self.home.path, self.config.nodes.reserve_bytes)
         for topic in (
             notices.START,
             notices.WAITING,
@@ -231,6 +232,7 @@ class Runner:
                 self._follower.refresh()
                 self._follower.recover_if_outdated(self.cluster)
                 self._stop_surplus_nodes()
+                ballast.adopt(self.home.path, self.config.nodes.reserve_bytes)
                 ballast.tend(self.home.path)
                 self._supervisor.tick()
         except OSError as why:

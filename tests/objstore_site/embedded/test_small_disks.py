@@ -114,3 +114,17 @@ def test_inodes_are_held_for_the_journal_and_for_restarts(tmp_path, shared, monk
         seen.append(statvfs(tmp_path).f_favail)
 
     assert (seen[0], seen[-2], seen[-1]) == (8, 0, 64)
+
+
+@pytest.mark.parametrize(
+    ("reserve", "free", "is_kept"),
+    [(None, 50 * GIB, True), (GIB, 50 * GIB, True), (16 << 20, 50 * GIB, False), (0, GIB, True)],
+)
+def test_only_a_tiny_reserve_puts_the_ballast_off(tmp_path, monkeypatch, reserve, free, is_kept):
+    Home(tmp_path).prepare()
+    monkeypatch.setattr(shutil, "disk_usage", lambda _: SimpleNamespace(total=99 * GIB, free=free))
+
+    ballast.adopt(tmp_path, reserve)
+
+    sizes = [file.stat().st_size for file in tmp_path.glob("run/ballast")]
+    assert sizes == ([ballast.SIZE_BYTES] if is_kept else [])
