@@ -30,6 +30,8 @@ SELECT FROM pg_locks WHERE locktype = 'advisory' AND objid = x'0B7EC7'::integer
    AND pg_backend_pid() = ANY (pg_blocking_pids(pid))
 """
 _LOCK = "SELECT pg_try_advisory_lock(hashtext('metadata_check'))"
+_ANNOUNCE = "SELECT pg_advisory_lock_shared(hashtext('metadata_check_wanted'))"
+_IS_WANTED = "SELECT NOT pg_try_advisory_xact_lock(hashtext('metadata_check_wanted'))"
 _SNAPSHOT_NUMBER = "SELECT snapshot FROM journal_state WHERE snapshot IS NOT NULL"
 _COMPARED = """
 INSERT INTO metadata_check (compared) VALUES (%s)
@@ -77,6 +79,7 @@ def check(
         if repair:
             stack.enter_context(findings.recording())
         writer, outcome = stack.enter_context(connect()), Outcome()
+        writer.execute(_ANNOUNCE)
         while writer.execute(_LOCK).fetchone() != (True,):
             pace()
             time.sleep(0.2)
@@ -105,6 +108,11 @@ def check(
                 renew_journal(writer)
             report_repairs(writer, outcome.repairs)
         return outcome
+
+
+def is_check_waiting(connection: Connection) -> bool:
+    """For other work that holds the lock of `check`, and should give it up."""
+    return connection.execute(_IS_WANTED).fetchone() == (True,)
 
 
 def renew_journal(writer: Connection) -> None:

@@ -14,7 +14,7 @@ from objstore_core.base.db.conninfo import Connection
 from objstore_core.base.db.damage import DatabaseDamaged
 from objstore_core.jobs.catalogue import SCRUB_METADATA, SHRINK_TABLES
 from objstore_core.jobs.models import LEASED, Job
-from objstore_core.jobs.step import NotYet, Step
+from objstore_core.jobs.step import GiveUp, NotYet, Step
 from storage_nodes.cluster import database_disks
 from storage_nodes.journal.checking import database, findings, pages
 from workers.runtime.context import Context
@@ -30,6 +30,8 @@ _PAGE_BYTES = 8192
 _PAGES_PER_STEP = 8
 # Times the size of the live rows: for their new index entries, and an index with its sort and WAL.
 _ROOM_FACTOR = 4
+# Their concurrent reindex can leave out rows that are updated meanwhile.
+_UNSAFE_SERVERS = range(140000, 140004)
 
 _LOCK = """
 SELECT pg_try_advisory_lock(hashtext('indexes'))
@@ -61,10 +63,14 @@ def shrink_tables(subject: str, cursor: Any, context: Context) -> Iterator[Step]
 
     def pace() -> None:
         duty_cycle()
-        if Job.objects.filter(family=SCRUB_METADATA.name, state=LEASED).exists():
+        # The check of an earlier release shows only as its job.
+        scrubs = Job.objects.filter(family=SCRUB_METADATA.name, state=LEASED)
+        if database.is_check_waiting(connection) or scrubs.exists():
             raise NotYet("giving way to a check of the database", after_s=60)
 
     with database.connect() as connection:
+        if connection.info.server_version in _UNSAFE_SERVERS:
+            raise GiveUp("PostgreSQL before 14.4 can corrupt an index that it rebuilds. Update it.")
         if connection.execute(_LOCK).fetchone() != (True,):
             raise NotYet("the database is being checked or indexed", after_s=60)
         for (index,) in connection.execute(_LEFTOVERS):
@@ -72,16 +78,29 @@ def shrink_tables(subject: str, cursor: Any, context: Context) -> Iterator[Step]
         for table in _candidates(connection):
             connection.execute(f"ANALYZE {table.name}")
         tables = _candidates(connection)
-        if not tables or not _is_intact(connection, pace):
+        if tables and not _is_intact(connection, pace):
+            _fail_manual_run(context, "The database may be damaged. Run `objstore cluster verify`.")
             return
         for done, table in enumerate(tables, start=1):
             _shrink(connection, table, pace)
             yield Step(done=done, total=len(tables))
+        if not all(map(_has_room, _sparse(connection))):
+            _fail_manual_run(context, "The database's disk has too little room to shrink a table.")
+
+
+def _fail_manual_run(context: Context, reason: str) -> None:
+    """A scheduled run just ends, because the next one tries again."""
+    if context.detail.get("full"):
+        raise GiveUp(reason)
+
+
+def _sparse(connection: Connection) -> list[_Table]:
+    rows = connection.execute("SELECT * FROM sparse_tables(%s)", [MIN_WASTE_BYTES])
+    return list(map(_Table._make, rows))
 
 
 def _candidates(connection: Connection) -> list[_Table]:
-    rows = connection.execute("SELECT * FROM sparse_tables(%s)", [MIN_WASTE_BYTES])
-    return [table for table in map(_Table._make, rows) if _has_room(table)]
+    return list(filter(_has_room, _sparse(connection)))
 
 
 def _has_room(table: _Table) -> bool:

@@ -14,7 +14,9 @@ from typing import Any
 from objstore_core.base.db.conninfo import Connection
 from objstore_core.jobs.catalogue import BACKUP_WAL, SHRINK_WAL
 from objstore_core.jobs.enqueue import enqueue
-from objstore_core.jobs.step import Step
+from objstore_core.jobs.models import DatabaseDisk
+from objstore_core.jobs.step import GiveUp, NotYet, Step
+from storage_nodes.cluster import database_disks
 from storage_nodes.journal.checking import database
 from workers.runtime import stopping
 from workers.runtime.context import Context
@@ -22,6 +24,7 @@ from workers.runtime.registry import handles
 
 _FILE_BYTES = 16 << 20
 _ESTIMATE_DECAY = 0.9
+_MANUAL_ROUNDS, _MANUAL_PAUSE_S = 30, 10
 
 _LAG_BYTES = """
 SELECT coalesce(pg_current_wal_lsn() - min(lsn), 0) FROM (
@@ -52,11 +55,24 @@ def shrink_wal(subject: str, cursor: Any, context: Context) -> Iterator[Step]:
             is_quiet = _one(connection, "SELECT time_without_changes() > interval '1 min'")
             return is_quiet and not stopping.is_requested()
 
-        if _one(connection, "SELECT surplus_wal_bytes()") and is_idle():
+        if _one(connection, "SELECT surplus_wal_bytes()") and is_idle() and _standbys_have_room():
             release_files(connection, is_idle)
             if _has_lagging_reader(connection):  # an idle store otherwise puts archiving off
                 enqueue(BACKUP_WAL, detail={"full": True})
+        # An operator's command is itself a change, so its first rounds never find the store idle.
+        if context.detail.get("full") and _one(connection, "SELECT surplus_wal_bytes()"):
+            yield from _repeat((cursor or 0) + 1)
     yield Step(done=1, total=1)
+
+
+def _repeat(rounds: int) -> Iterator[Step]:
+    yield Step(done=0, total=1, cursor=rounds % _MANUAL_ROUNDS)
+    if rounds < _MANUAL_ROUNDS:
+        raise NotYet("waiting for an idle minute and the WAL's readers", after_s=_MANUAL_PAUSE_S)
+    raise GiveUp(
+        "Spare WAL files remain. The store must be idle, the WAL archive and the standbys up to"
+        " date, and no standby low on space."
+    )
 
 
 def release_files(connection: Connection, is_idle: Callable[[], bool]) -> None:
@@ -78,6 +94,11 @@ def release_files(connection: Connection, is_idle: Callable[[], bool]) -> None:
         if is_idle():
             # A switch needs a record in the file. Its commit also waits for a synchronous standby.
             connection.execute("SELECT pg_logical_emit_message(true, '', ''), pg_switch_wal()")
+
+
+def _standbys_have_room() -> bool:
+    """A standby receives each skipped file in full, and may have no spare one to put it in."""
+    return all(one.state == DatabaseDisk.OK for one in database_disks.current() if one.is_standby)
 
 
 def _has_lagging_reader(connection: Connection) -> bool:

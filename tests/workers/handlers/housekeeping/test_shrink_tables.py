@@ -1,10 +1,14 @@
 """After mass deletes, tables and indexes shrink, and their rows stay as they are."""
 
+from unittest.mock import Mock
+
+import psycopg
 import pytest
 
 from objstore_core.base.db.damage import DatabaseDamaged
 from objstore_core.django_helpers import statements
 from objstore_core.jobs.models import Job
+from objstore_core.jobs.step import GiveUp, NotYet
 from storage_nodes.journal.checking import database as checks
 from tests.support.local_store import wait_for
 from tests.support.work import perform
@@ -80,6 +84,8 @@ def test_a_full_disk_only_loses_the_index_of_an_interrupted_run():
 
     assert sizes() == before
     assert statements.one("SELECT to_regclass('version_rank_ccnew')") is None
+    with pytest.raises(GiveUp, match="too little room"):
+        list(job.shrink_tables("", None, Mock(detail={"full": True})))
 
 
 def test_the_indexes_of_a_damaged_database_are_kept_as_evidence(monkeypatch):
@@ -93,3 +99,21 @@ def test_the_indexes_of_a_damaged_database_are_kept_as_evidence(monkeypatch):
 
     assert sizes() == before
     assert Job.objects.filter(family="scrub_metadata").exists()
+
+
+def test_a_check_that_is_no_job_does_not_wait_for_the_whole_run(monkeypatch):
+    def check_meanwhile(connection, pace):
+        pace()
+        checks.check(Mock(), pace=lambda: pace() or pytest.fail("The job went on."), repair=False)
+
+    monkeypatch.setattr(job, "_is_intact", check_meanwhile)
+
+    with pytest.raises(NotYet, match="giving way"):
+        perform(job.shrink_tables)
+
+
+def test_a_server_whose_concurrent_reindex_loses_rows_is_refused(monkeypatch):
+    monkeypatch.setattr(psycopg.ConnectionInfo, "server_version", 140003)
+
+    with pytest.raises(GiveUp, match=r"before 14\.4"):
+        perform(job.shrink_tables)

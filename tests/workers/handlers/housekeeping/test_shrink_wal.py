@@ -2,12 +2,16 @@
 
 import tempfile
 from pathlib import Path
+from unittest.mock import Mock
 
 import psycopg
 import pytest
 
 from objstore_core.django_helpers import statements
+from objstore_core.jobs.step import GiveUp, NotYet
 from objstore_site.embedded.postgres import EmbeddedPostgres
+from tests.support.work import perform
+from workers.handlers.housekeeping import shrink_wal as job
 from workers.handlers.housekeeping.shrink_wal import release_files
 
 
@@ -61,3 +65,26 @@ def test_used_and_spare_files_go_as_the_archive_follows(connection):
 
 def test_an_external_server_has_no_surplus(database):
     assert statements.one("SELECT surplus_wal_bytes()") == 0
+
+
+@pytest.mark.parametrize("is_standby", [False, True])
+def test_only_a_standby_that_is_low_on_space_stops_the_job(database, monkeypatch, is_standby):
+    statements.changed(
+        "INSERT INTO database_disk (id, name, is_standby, size_bytes, free_bytes, state, measured)"
+        " VALUES ('a', 'a', %s, 1e10, 1e9, 'low', now())",
+        is_standby,
+    )
+    monkeypatch.setattr(job, "_one", lambda *_: 1)
+    monkeypatch.setattr(job, "release_files", release := Mock())
+
+    perform(job.shrink_wal)
+
+    assert release.called != is_standby
+
+
+@pytest.mark.parametrize(("rounds", "outcome"), [(None, NotYet), (29, GiveUp)])
+def test_a_manual_run_does_not_succeed_with_a_surplus_left(database, monkeypatch, rounds, outcome):
+    monkeypatch.setattr(job, "_one", lambda _, query: "surplus" in query)
+
+    with pytest.raises(outcome, match="idle"):
+        list(job.shrink_wal("", rounds, Mock(detail={"full": True})))
