@@ -269,7 +269,9 @@ class _Checker:
         self.repairs.append(f"The index {index} was damaged, and has been rebuilt.")
 
     def _reindex(self, table: _Table, index: str) -> None:
-        if table.is_catalog or table.size_bytes < _CONCURRENTLY_FROM_BYTES:
+        # Before 14.4, a concurrent reindex can leave out rows that are updated meanwhile.
+        is_unsafe = self._connection.info.server_version < 140004
+        if is_unsafe or table.is_catalog or table.size_bytes < _CONCURRENTLY_FROM_BYTES:
             with self._connection.transaction():
                 # Requests would queue up behind a lock that waits for a long reader.
                 self._connection.execute(f"SET LOCAL lock_timeout = '3s'; REINDEX INDEX {index}")
