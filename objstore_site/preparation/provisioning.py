@@ -31,6 +31,7 @@ from objstore_site.preparation import (
     minio_webhooks,
     new_copy,
     recognition,
+    root_record,
 )
 from objstore_site.preparation.first_credentials import ACTOR
 from objstore_site.preparation.nodes import register_nodes
@@ -128,15 +129,19 @@ class Provisioning:
                 credentials.write(home.credentials, dict.fromkeys(SHARED, "") | known | own)
                 self._warn(_unused(current, f"the directory cell {namespace.directory}"))
                 return  # only the directory changes identities
+        record = current.home / "minio-identity-sources"
+        if current.cluster.listed_as:
+            known = root_record.restore(known, record)
         access_key, secret_key = first_credentials.first_key(current, known)
         if current.cluster.minio_webhooks:
             minio_brokers.register(current.cluster.tenant, ACTOR)
             minio_webhooks.register(current.cluster.tenant, ACTOR)
         first_credentials.complete(current, known, access_key, secret_key)
-        record = current.home / "minio-identity-sources"
         if current.cluster.minio_identity or record.exists():
             minio_identity = import_module("objstore_site.preparation.minio_identity")
             self._warn(minio_identity.register(record, current.cluster.tenant, ACTOR))
+        if current.cluster.listed_as:
+            root_record.save(credentials.read(home.credentials), record)
         self.has_own_credentials = True
 
     def _warn(self, lines: Iterable[str]) -> None:

@@ -22,7 +22,7 @@ from objstore_site.home import membership
 from objstore_site.home.directory import Home
 from objstore_site.home.drives import remember_drives
 from objstore_site.keys import evidence, exporting
-from objstore_site.preparation import drive_records, host
+from objstore_site.preparation import drive_records, host, root_record
 from objstore_site.startup.facts import Facts, HomeFacts
 from storage_nodes.models import Drive, Node, Zone
 from tests.support.commands import run
@@ -117,6 +117,38 @@ def test_a_given_key_replaces_the_former_and_no_other(home: Path) -> None:
     for given, valid in (("one", "one"), ("two", "two"), ("", "two"), ("one", "one")):
         prepared(home, access_key=given)
         assert set(AccessKey.objects.values_list("id", flat=True)) == {valid, other}
+
+
+def wiped_and_prepared(home: Path, root_user: str) -> dict[str, str]:
+    Home(home).credentials.unlink(missing_ok=True)
+    return prepared(home, listed_as="host1", access_key=root_user, admin_user=root_user)
+
+
+def test_a_wiped_listed_host_retires_the_credentials_that_it_replaces(home: Path) -> None:
+    first = wiped_and_prepared(home, "one")
+    User.objects.create(username="admin")
+
+    second = wiped_and_prepared(home, "two")
+
+    assert AccessKey.objects.get().id == User.objects.get(is_superuser=True).username == "two"
+    assert [tokens.find(one["api_token"]).revoked for one in (first, second)] == [True, False]
+    assert prepared(home, listed_as="host1") == second
+
+
+def test_a_wiped_listed_host_does_not_replace_a_revoked_token(home: Path) -> None:
+    tokens.revoke(tokens.find(wiped_and_prepared(home, "one")["api_token"]))
+
+    for _ in range(2):
+        assert wiped_and_prepared(home, "one")["api_token"] == ""
+
+
+def test_another_listed_host_learns_which_identity_sources_came_from_variables(home: Path) -> None:
+    (home / "first").write_text("ldap\n-openid")
+    root_record.save({"api_token": ""}, home / "first")
+
+    root_record.restore({}, home / "second")
+
+    assert (home / "second").read_text() == "ldap\n-openid"
 
 
 def test_a_disabled_key_does_not_replace_the_former(home: Path) -> None:
