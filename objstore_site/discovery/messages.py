@@ -26,6 +26,7 @@ class Greeting(msgspec.Struct, frozen=True, kw_only=True):
     state: State
     store: str = ""
     name: str = ""
+    has_database: bool = False
     # The removed host whose address the operator gives to this one.
     replaces: str = ""
 

@@ -44,7 +44,7 @@ def describe(config: Config, drives: Sequence[Path]) -> Greeting:
     has_keys = all(_read_key(*one) for one in joining.key_files(config).items())
     recorded = location.newest([home, *responsive])
     if host and (roster or not host.is_ha):
-        # Nobody could invite the only host that may be the primary.
+        # The only host that may be the primary does not wait for others.
         is_anchor = roster.anchor == name if roster else not host.node
         state = State.MEMBER if has_keys or is_anchor else State.INCOMPLETE
     elif host or (recorded and recorded.has_other_hosts):
@@ -57,7 +57,10 @@ def describe(config: Config, drives: Sequence[Path]) -> Greeting:
         has_data = store or has_files(Home(home).database) or any(map(_has_entries, responsive))
         state = State.INCOMPLETE if has_data or len(responsive) < len(drives) else State.EMPTY
     hosts, address = founding.listed_hosts(config), config.cluster.listed_as
-    return Greeting(address=address, hosts=hosts, state=state, store=store, name=name)
+    has_database = os.path.exists(Home(home).database / "PG_VERSION")
+    return Greeting(
+        address=address, hosts=hosts, state=state, store=store, name=name, has_database=has_database
+    )
 
 
 def stored_roster(home: Path) -> rosters.Roster | None:
@@ -67,7 +70,11 @@ def stored_roster(home: Path) -> rosters.Roster | None:
 
 def prepare(config: Config, drives: Sequence[Path]) -> None:
     """Name a new home's drives before its agent announces the nodes, and renew damaged settings."""
-    if drives and not contents.holds_store(config.home):
+    # A home that was rebuilt by hand has the store, but no list of drives.
+    has_drives = os.path.exists(config.home / "drives") or os.path.exists(
+        config.home / "drives.json"
+    )
+    if drives and not (contents.holds_store(config.home) and has_drives):
         remember_drives(config.home, validate_drives(config.home, list(map(str, drives))))
     if damaged_files.is_damaged_json(settings := config.home / "keys/settings.json"):
         damaged_files.renew(settings, '{"version": 1}\n')  # the command and the database have them
@@ -92,7 +99,8 @@ def join(config: Config, own: Greeting, offer: Answer) -> str:
         zone = former.profile.zone or zone
         address = former.address if addresses.is_local(former.address) else address
         # Its further nodes were inside the lost home, and end only when it is replaced.
-        if len(former.profile.nodes) > 1 and not (config.home / "drives").exists():
+        is_home_lost = not (own.name or own.has_database or (config.home / "drives").exists())
+        if len(former.profile.nodes) > 1 and is_home_lost:
             name = ""
     name = name or joining.new_name()
     node = "" if name == membership.FIRST_NODE else name

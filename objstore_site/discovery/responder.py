@@ -67,14 +67,17 @@ def answer(config: Config, asking: Greeting) -> Answer:
     found = Answer(host=own, is_running=True, known_as=known_as, removed_as=removed_as)
     if is_foreign or removed_as:
         return found
-    if delay := _delay(site, view, "" if asking.state is State.MEMBER else known_as):
+    if delay := _delay(site, view, asking, known_as):
         return replace(found, delay=delay)
+    invitation = joining.invitation_of(config, site.membership)
     if asking.state is not State.MEMBER:
         log.info("Inviting the host at %s", asking.address)
+    elif not (view and view.primary):
+        invitation.pop("password", None)  # without a primary, nothing shows that ours is current
     return replace(
         found,
         is_primary=view is not None and view.primary == site.name,
-        invitation=joining.invitation_of(config, site.membership),
+        invitation=invitation,
         is_founding=founding.is_marked(config.home),
     )
 
@@ -92,11 +95,20 @@ def _identify(roster: Roster, asking: Greeting) -> tuple[str, str]:
     return "", removed.name
 
 
-def _delay(site: Site, view: View | None, former_name: str) -> str:
+def _delay(site: Site, view: View | None, asking: Greeting, known_as: str) -> str:
+    # If this host were wiped, it would have nobody to ask, and would found a second store.
+    if not known_as and len(founding.listed_hosts(site.config)) == 1:
+        return "which lists only itself. Restart it with the new list of hosts"
     if view is None or location.read(site.config.home) is None:
         return "which is still starting"
-    if former_name in view.up:
-        return f"which still hears from {former_name}"
-    if not view.primary or view.roster.recovering:
+    if asking.state is not State.MEMBER and known_as in view.up:
+        return f"which still hears from {known_as}"
+    is_anchor = bool(known_as) and known_as == view.roster.anchor
+    if is_anchor and not (view.primary or asking.has_database):
+        return (
+            "whose cluster cannot fail over, and had its primary database on this host. If that is"
+            " lost, run `objstore cluster recover` there"
+        )
+    if not (view.primary or is_anchor) or view.roster.recovering:
         return "whose cluster has no primary database. If that lasts, see `objstore status` there"
     return "whose password is being rotated" if site.rotation else ""

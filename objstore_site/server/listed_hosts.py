@@ -22,8 +22,8 @@ from storage_nodes.volumes import mounts, probe
 
 MAX_HOSTS, MAX_URLS = 256, 8192
 MIN_SECRET_LENGTH, _MAX_SECRET_BYTES = 12, 4096
-# MinIO's default, and the placeholder in its manual.
-_PUBLIC_SECRETS = ("minioadmin", "minio-secret-key-change-me")
+# MinIO's default, and the placeholders in its manual and in ours.
+_PUBLIC_SECRETS = ("minioadmin", "minio-secret-key-change-me", "change-me-now")
 
 
 @dataclass(frozen=True)

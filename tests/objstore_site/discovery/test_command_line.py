@@ -43,7 +43,9 @@ def secret(**settings):
     return secret_of(replace(config(), cluster=replace(config().cluster, **settings)))
 
 
-@pytest.mark.parametrize("weak", ["", "minioadmin", "11-letters.", "minio-secret-key-change-me"])
+@pytest.mark.parametrize(
+    "weak", ["", "minioadmin", "11-letters.", "minio-secret-key-change-me", "change-me-now"]
+)
 def test_a_weak_root_password_needs_a_separate_secret(weak):
     with pytest.raises(Complaint, match="MINIO_ROOT_PASSWORD"):
         secret(secret_key=weak)

@@ -17,6 +17,7 @@ from objstore_site.failover import founding, roster
 from objstore_site.failover.site import Site
 from objstore_site.home import location, membership
 from objstore_site.home.directory import Home
+from objstore_site.home.drives import remembered_drives
 from objstore_site.hosts import joining, start_command
 from objstore_site.startup.facts import Invocation
 from objstore_site.startup.gathering import gather
@@ -145,6 +146,49 @@ def test_a_removed_host_returns_only_empty_and_once_for_each_override(hosts):
     hosts.wipe()
 
     assert hosts.ask(replaces=hosts.name).removed_as == successor != hosts.name
+
+
+def test_a_host_that_lists_only_itself_invites_no_new_host(hosts):
+    alone = hosts.config(1, listed_hosts=hosts.first.cluster.listed_as)
+
+    answer = responder.answer(alone, hosts.greeting(hosts.config(3)))
+
+    assert answer.invitation is None
+    assert "Restart it with the new list" in answer.delay
+    assert responder.answer(alone, hosts.greeting(hosts.second)).invitation
+
+
+def test_the_only_possible_primary_is_invited_if_it_still_has_its_database(hosts):
+    hosts.view.primary, hosts.view.roster = "", with_fields(hosts.roster, anchor=hosts.name)
+    refusal = hosts.ask(state=State.EMPTY)
+    assert refusal.invitation is None
+    assert "cluster recover" in refusal.delay
+
+    Home(hosts.second.home).database.mkdir(exist_ok=True)
+    (Home(hosts.second.home).database / "PG_VERSION").write_text("16")
+    assert "password" not in hosts.ask().invitation
+    (hosts.second.home / "keys/members.json").write_text("noise")
+
+    assert hosts.join() == hosts.name
+    assert hosts.greeting(hosts.second).state is State.MEMBER
+
+
+def test_a_host_with_several_nodes_gets_a_new_name_only_if_its_home_is_lost(hosts):
+    profile = with_fields(Site.of(hosts.second).profile, nodes=(hosts.name, "further"))
+    roster.write(hosts.first.home, hosts.roster.with_profile(profile))
+    (hosts.second.home / "keys/members.json").unlink()
+    assert own_home.join(hosts.second, hosts.greeting(hosts.second), hosts.ask()) == hosts.name
+
+    hosts.wipe()
+
+    assert hosts.join() != hosts.name
+
+
+def test_a_rebuilt_home_learns_its_drives_and_keeps_them(hosts):
+    for name in ("first", "other"):
+        own_home.prepare(hosts.first, [hosts.root / name])
+
+    assert remembered_drives(hosts.first.home) == [hosts.root / "first"]
 
 
 def test_another_store_gets_no_keys(hosts):
