@@ -185,9 +185,9 @@ image-test: venv ## As root: build the image with Podman, and test it in contain
 	$(PYTHON) -m tests.image.build full slim
 	$(PYTHON) -m pytest --timeout 900 $(ARGS) tests/image/check_image.py tests/image/check_contents.py
 
-compose-test: venv ## As root: run docker-compose.yml under Podman, and kill each container
-	$(PYTHON) -m tests.image.build full postgres redis host
-	$(PYTHON) -m pytest --timeout 1500 $(ARGS) tests/image/check_compose.py
+compose-test: venv ## As root: run both Compose files under Podman, and kill their containers
+	$(PYTHON) -m tests.image.build full postgres redis haproxy host
+	$(PYTHON) -m pytest --timeout 1500 $(ARGS) tests/image/check_compose.py tests/image/check_compose_cluster.py
 
 systemd-test: venv ## As root: run the units of deploy/ under systemd in a container
 	$(PYTHON) -m tests.image.build full host

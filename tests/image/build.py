@@ -18,6 +18,7 @@ PLACE = Path(os.environ.get("IMAGE_DIR") or REPOSITORY / ".venv" / "image").reso
 BASE, IMAGE = "docker.io/library/python:3.12-slim", "localhost/objstore:test"
 SLIM = "localhost/objstore:slim"
 POSTGRES, REDIS = "docker.io/library/postgres:16", "docker.io/library/redis:7"
+HAPROXY = "docker.io/library/haproxy:lts"
 HOST = "localhost/objstore-host:test"
 STAND_INS = REPOSITORY / "tests/image/stand_ins"
 TARGETS = {
@@ -25,6 +26,7 @@ TARGETS = {
     "slim": (SLIM, REPOSITORY),
     "postgres": (POSTGRES, STAND_INS),
     "redis": (REDIS, STAND_INS),
+    "haproxy": (HAPROXY, STAND_INS),
     "host": (HOST, STAND_INS),
 }
 PATH = "/usr/local/bin:/usr/local/sbin:/usr/sbin:/usr/bin:/sbin:/bin"

@@ -4,32 +4,17 @@ import json
 import os
 import signal
 import subprocess
-import sys
-from pathlib import Path
 
 import pytest
 
-from objstore_site.embedded import programs
-from tests.image.build import HOST, IMAGE, PODMAN, common_options, podman
+from tests.image.build import HOST, common_options, podman
+from tests.image.compose import Project
 from tests.image.container import inspect, output_of, wait_until_whole
 from tests.image.uploads import Uploads, wait_for_page
 from tests.support.local_store import wait_for
-from tests.support.repository import REPOSITORY
-
-PREFIX = Path(sys.prefix) / "compose"
-# On import, because the tests' network has no way out.
-assert not programs.fetch(PREFIX, ["docker-compose"])
 
 
-class Compose:
-    def __init__(self, socket):
-        program = PREFIX / "bin/docker-compose"
-        self.command = [program, f"--file={REPOSITORY}/docker-compose.yml", "--env-file=/dev/null"]
-        self.variables = {"DOCKER_HOST": f"unix://{socket}", "HOME": str(socket.parent)}
-
-    def __call__(self, *arguments):
-        return subprocess.check_output([*self.command, *arguments], env=self.variables, text=True)
-
+class Compose(Project):
     def up(self, *services):
         command = [*self.command, "up", "--detach", "--no-build", *services]
         process = subprocess.Popen(command, env=self.variables)
@@ -68,22 +53,10 @@ def crash(service):
 
 @pytest.fixture(scope="module")
 def compose(bridges, tmp_path_factory):
-    socket = tmp_path_factory.mktemp("compose") / "podman.sock"
-    podman("tag", IMAGE, "docker.io/library/objstore")
-    compose = Compose(socket)
-    remove = ("--profile=*", "down", "--volumes", "--timeout=0")
-    with subprocess.Popen([*PODMAN, "system", "service", "--time=0", f"unix://{socket}"]) as engine:
-        try:
-            wait_for(socket.exists, "Podman's socket")
-            compose(*remove)
-            compose.up()
-            yield compose
-        finally:
-            try:
-                print(compose("logs", "--tail=30"))
-                compose(*remove)
-            finally:
-                engine.terminate()
+    compose = Compose("docker-compose.yml", tmp_path_factory.mktemp("compose"))
+    with compose.engine():
+        compose.up()
+        yield compose
 
 
 @pytest.fixture(scope="module")

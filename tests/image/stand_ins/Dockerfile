@@ -19,6 +19,12 @@ USER redis
 ENTRYPOINT ["sh", "-c", "exec \"$@\" --protected-mode no", "--"]
 CMD ["redis-server"]
 
+FROM python:3.12-slim AS haproxy
+RUN apt-get update && apt-get install --yes --no-install-recommends haproxy && rm -rf /var/lib/apt/lists/*
+USER haproxy
+STOPSIGNAL SIGUSR1
+CMD ["haproxy", "-W", "-db", "-f", "/usr/local/etc/haproxy/haproxy.cfg"]
+
 # A machine with objstore installed into /opt/objstore/.venv.
 FROM packages AS host
 RUN systemctl disable postgresql redis-server \
