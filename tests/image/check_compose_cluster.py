@@ -32,7 +32,8 @@ def members():
 
 
 def up(compose):
-    compose("up", "--detach")
+    # Under Podman, Compose would otherwise replace the running containers too.
+    compose("up", "--detach", "--no-recreate")
     for host in HOSTS:
         wait_for_page(f"http://{address_of(host)}:9000/ready")
 
