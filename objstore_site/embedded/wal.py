@@ -52,7 +52,12 @@ def position(data: Path) -> tuple[int, int]:
 
 
 def _controlled_position(binaries: Path, data: Path) -> tuple[int, int]:
-    text, found = _output(binaries / "pg_controldata", data), [UNKNOWN]
+    """Raises `ValueError` for a damaged file, whose values pg_controldata prints all the same."""
+    # A read may overlap the server's write.
+    reads = (_output(binaries / "pg_controldata", data) for _ in range(2))
+    text, found = next((one for one in reads if "CRC checksum" not in one), ""), [UNKNOWN]
+    if "Latest checkpoint" not in text:
+        raise ValueError("The control file is damaged.")
     for timeline_label, lsn_label in (
         ("Latest checkpoint's TimeLineID", "Latest checkpoint location"),
         ("Min recovery ending loc's timeline", "Minimum recovery ending location"),
@@ -87,8 +92,9 @@ def _output(*command: str | Path) -> str:
     return subprocess.run(
         command,
         check=False,
-        capture_output=True,
-        text=True,
+        stdout=subprocess.PIPE,
+        stderr=subprocess.STDOUT,
+        errors="replace",
         env={"LC_ALL": "C"},
         timeout=_TIMEOUT_S,
     ).stdout

@@ -40,3 +40,12 @@ def test_a_copy_of_another_epoch_or_an_unfinished_clone_has_no_position(site, se
     data_directory.assign(site, 0)
     (site.home.database / "global" / "pg_control").unlink()
     assert data_directory.position(site) == (0, 0)
+
+
+def test_a_copy_with_a_damaged_control_file_has_no_position(site, server):
+    server.stop()
+    with (site.home.database / "global/pg_control").open("r+b") as file:
+        file.seek(32)
+        file.write(b"\x7f" * 24)  # the last checkpoint, with its timeline
+
+    assert data_directory.position(site) == (0, 0)
