@@ -48,6 +48,14 @@ def damage_in(error: BaseException) -> str:
     return ""
 
 
+def may_be_damage(error: BaseException) -> bool:
+    """Whether PostgreSQL reported an error that nothing in the environment explains."""
+    return any(
+        is_suspicious(getattr(cause, "sqlstate", None) or "", str(cause))
+        for cause in exit_codes.causes(error)
+    )
+
+
 def logged_sqlstate(log: Path | None, offset: int) -> str:
     """The SQLSTATE of the message that `logged_cause` gives; empty if it has none."""
     states = (match[1] for match in _FATAL_SQLSTATE.finditer(_read(log, offset)))

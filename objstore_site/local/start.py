@@ -21,7 +21,7 @@ from objstore_site.running import forget_servers, write_servers
 from objstore_site.startup import database_files, layouts, repairs, small_files
 from objstore_site.startup.channel import Failure, Request
 from objstore_site.startup.execution import carry_out
-from objstore_site.startup.facts import Facts, LiveCopy
+from objstore_site.startup.facts import Facts, LiveCopy, Server
 from objstore_site.startup.planning import Step
 from objstore_site.supervision.supervisor import IDLE_LOOK_EVERY_S, LOOK_EVERY_S, Supervisor
 from objstore_site.system.complaint import Complaint, RestartNeeded
@@ -32,6 +32,7 @@ if TYPE_CHECKING:
 
 REPORT_EVERY_S = 10.0
 PREPARATIONS_IN_A_CLUSTER = 10
+REPAIR_WAIT_S = 45.0
 # These replace or copy the data directory, so the child runs PostgreSQL itself meanwhile.
 _RECOVERIES = {Step.REBUILD, Step.REPLACE_DAMAGED, Step.REPLACE_LIVE_COPY, Step.MERGE}
 _ACTIVITIES = {Step.CHECK_PAGES: "checking", Step.CHECK_ROWS: "checking", Step.MIGRATE: "migrating"}
@@ -201,11 +202,22 @@ class Start:
             return answer
         self._end_child()
         if answer.code is ExitCode.DATABASE_DAMAGED:
-            raise DatabaseDamaged(answer.message)
+            if facts.database.server is not Server.CLUSTER:
+                raise DatabaseDamaged(answer.message)
+            self._wait_for_repair(answer.message)
+            raise _DatabaseLost(f"The database cannot be prepared: {answer.message}")
         if step in _RECOVERIES:
             raise Complaint(answer.message)
         error = _DatabaseLost if answer.code is ExitCode.SERVER_UNAVAILABLE else Complaint
         raise error(f"The database cannot be prepared: {answer.message}")
+
+    def _wait_for_repair(self, error: str) -> None:
+        """The primary's agent leads the repair, and needs this host's servers for it."""
+        self._terminal.step("database", f"may be damaged; waiting for its repair. {error}")
+        until = monotonic() + REPAIR_WAIT_S
+        while monotonic() < until:
+            self._supervisor.sleep(LOOK_EVERY_S)
+            self._supervisor.restart_dead()
 
     def _start_child(self) -> Preparation:
         plan = self._process_plan()

@@ -72,6 +72,9 @@ class Actions:
             is_embedded = request.facts.database.server is Server.EMBEDDED
             if is_embedded and (damage := postgres_failure.damage_in(error)):
                 return Failure(ExitCode.DATABASE_DAMAGED, damage)
+            is_clustered = request.facts.database.server is Server.CLUSTER
+            if is_clustered and postgres_failure.may_be_damage(error):
+                return Failure(ExitCode.DATABASE_DAMAGED, _message(error))
             return Failure(exit_codes.of(error), _message(error))
 
     def take(self, step: Step, facts: Facts) -> Facts:

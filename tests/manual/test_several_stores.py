@@ -1,5 +1,7 @@
 """The pages that need several hosts, regions or cells."""
 
+from contextlib import ExitStack
+
 import pytest
 
 from tests.manual.examples import examples
@@ -9,8 +11,38 @@ from tests.support.hosts import loopback_network
 pytestmark = [pytest.mark.cluster, pytest.mark.extended, pytest.mark.timeout(900)]
 
 
+def test_listed_hosts_form_a_cluster(tmp_path):
+    listed, *_ = examples("how-to/cluster.md")
+    network = loopback_network()
+    (password := tmp_path / "password").write_text("a password of the test\n")
+    with ExitStack() as stack:
+        hosts = {
+            f"{network}.{number}": stack.enter_context(
+                open_terminal(OBJSTORE_CONSOLE_HOST="127.0.0.1")
+            )
+            for number in (1, 2)
+        }
+        # The hosts share a machine, so each has its own directories and names its address.
+        urls = " ".join(
+            f"http://{at}{one.directory}/mnt/disk{{1...2}}" for at, one in hosts.items()
+        )
+        for address, host in hosts.items():
+            host.store.s3_host = address
+            own = f"--address {address}:{host.environment['OBJSTORE_S3_PORT']}"
+            host.replacements |= {
+                "/etc/objstore/password": str(password),
+                "'http://host{1...4}/mnt/disk{1...2}'": f"{own} {urls}",
+            }
+            host.start(listed, wait=False)
+        for host in hosts.values():
+            host.store.wait_until_ready()
+
+        members = host.store.manage("cluster", "members")
+        assert all(address in members for address in hosts)
+
+
 def test_three_hosts_form_a_cluster_that_survives_the_first():
-    found, invite, join, check = examples("how-to/cluster.md")
+    _listed, found, invite, join, check = examples("how-to/cluster.md")
     before_the_loss, after_the_loss = examples("how-to/high-availability.md")
     _start, export, *_ = examples("getting-started.md")
     network = loopback_network()

@@ -57,6 +57,12 @@ SELECT c.oid, c.oid::regclass::text, coalesce(pg_partition_root(c.oid), c.oid)::
    AND (%s OR c.relnamespace = current_schema()::regnamespace AND pg_has_role(c.relowner, 'USAGE'))
  ORDER BY c.oid
 """
+# A table whose row in pg_class is lost would go unchecked. The test of relkind reads the table
+# itself, where an index alone would still list the row.
+_UNLISTED = """
+SELECT typrelid FROM pg_type WHERE typrelid <> 0 UNION SELECT indexrelid FROM pg_index
+EXCEPT SELECT oid FROM pg_class WHERE relkind <> ''
+"""
 # The tables that have no pages, and whose indexes have only their first.
 _UNUSED = """
 SELECT id FROM unnest(%s::oid[]) id WHERE NOT EXISTS (
@@ -160,7 +166,8 @@ class _Checker:
         tables = [_Table(*row) for row in self._run(_TABLES, self._tools.reads_pages)]
         names = {table.name for table in tables}
         lacks_index = any(table.is_catalog and not table.indexes for table in tables)
-        if lacks_index or (self._tools.reads_pages and not names >= {"pg_class", "pg_index"}):
+        lacks_catalog = self._tools.reads_pages and not names >= {"pg_class", "pg_index"}
+        if lacks_index or lacks_catalog or self._run(_UNLISTED):
             raise DatabaseDamaged("Rows of PostgreSQL's catalog are missing.")
         # The first finding ends the check, and must not hide one that stops requests.
         return sorted(

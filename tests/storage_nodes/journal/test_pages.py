@@ -132,3 +132,15 @@ def test_the_inverted_index_of_drives_is_rebuilt(server, fault):
 
     with connect(server) as connection:
         assert ["segment_drives" in line for line in pages.verify(connection)] == [True]
+
+
+def test_a_table_that_the_catalog_has_lost_is_found_after_a_reindex(server):
+    with connect(server) as connection:
+        connection.execute("CREATE DATABASE unlisted")
+    with psycopg.connect(server.url("unlisted"), autocommit=True) as connection:
+        connection.execute("CREATE TABLE bucket (id int)")
+        connection.execute("DELETE FROM pg_class WHERE relname = 'bucket'")
+        connection.execute("REINDEX TABLE pg_class")
+
+        with pytest.raises(DatabaseDamaged, match="catalog are missing"):
+            pages.verify(connection)
