@@ -51,7 +51,7 @@ def damage_in(error: BaseException) -> str:
 def may_be_damage(error: BaseException) -> bool:
     """Whether PostgreSQL reported an error that nothing in the environment explains."""
     return any(
-        is_suspicious(getattr(cause, "sqlstate", None) or "", str(cause))
+        hasattr(cause, "sqlstate") and is_suspicious(cause.sqlstate or "", str(cause))
         for cause in exit_codes.causes(error)
     )
 

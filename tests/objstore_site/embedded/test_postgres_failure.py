@@ -41,3 +41,19 @@ def test_the_log_gives_the_code_of_the_fatal_message(tmp_path):
 
     assert postgres_failure.logged_sqlstate(log, 0) == "XX001"
     assert postgres_failure.logged_cause(log, 0) == "FATAL: a bad page"
+
+
+@pytest.mark.parametrize(
+    ("cause", "expected"),
+    [
+        (psycopg.errors.UndefinedTable('relation "bucket" does not exist'), True),
+        (psycopg.errors.DiskFull("could not extend file"), False),
+        (psycopg.OperationalError("the connection is closed"), False),
+        (ValueError("The declaration file contains invalid data"), False),
+    ],
+)
+def test_only_an_unexplained_error_of_postgresql_may_be_damage(cause, expected):
+    error = RuntimeError("The step failed")
+    error.__cause__ = cause
+
+    assert postgres_failure.may_be_damage(error) == expected
