@@ -108,7 +108,11 @@ def join(config: Config, own: Greeting, offer: Answer) -> str:
         founding.mark(config.home)
     # The roster first, so that an interrupted join is never taken for a single store.
     rosters.write(config.home, roster)
-    membership.write(config.home, joining.membership_of(offer.invitation, address, zone, node))
+    host = joining.membership_of(offer.invitation, address, zone, node)
+    is_only_primary = name == roster.anchor and own.has_database
+    if is_only_primary and (kept := _if_intact(membership.read, config.home, "host")):
+        host = replace(host, password=kept.password)  # a standby's may be from before a rotation
+    membership.write(config.home, host)
     rotation.forget(config.home)
     list(_renew_keys(config, offer.invitation))
     return name

@@ -51,6 +51,15 @@ def position(data: Path) -> tuple[int, int]:
         return UNKNOWN
 
 
+def end_of_files(data: Path) -> tuple[int, int] | None:
+    """Where the WAL ends, whatever the control file holds. None for an unfinished clone."""
+    with suppress(OSError, ValueError, RuntimeError, subprocess.TimeoutExpired):
+        if (data / "global" / "pg_control").exists():
+            binaries = programs.postgresql(int((data / "PG_VERSION").read_text()))
+            return _last_record_end(binaries, data)
+    return None
+
+
 def _controlled_position(binaries: Path, data: Path) -> tuple[int, int]:
     """Raises `ValueError` for a damaged file, whose values pg_controldata prints all the same."""
     # A read may overlap the server's write.

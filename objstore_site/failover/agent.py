@@ -136,6 +136,7 @@ class Agent:
             current_at=self.site.recorded_time("current"),
             wal_timeline=self.positions.position[0],
             wal_lsn=self.positions.position[1],
+            unusable_wal=self.positions.unusable_wal,
             has_replayed_its_wal=(
                 not state.is_primary and state.received_lsn >= self.positions.position[1] > 0
             ),
@@ -437,7 +438,7 @@ class Agent:
         standbys = primary.standbys if primary else ()
         # A client hears of other clients through the members.
         heard = {other for report in reports.values() for other in report.hears}
-        repair = self._damage.repair
+        repair, cluster = self._damage.repair, site.config.cluster
         view = View(
             written_at=clock.timestamp(),
             roster=self.roster,
@@ -452,6 +453,7 @@ class Agent:
             is_cloning=self._recloner.is_cloning,
             is_primary_damaged=bool(primary and primary.damage),
             wants_rebuild=repair is not None and repair.action is Action.REBUILD,
+            lists_only_itself=cluster.listed_hosts == cluster.listed_as != "",
             holds_patroni=succession.would_lose_commits(
                 site.name,
                 self._keys or {},

@@ -18,6 +18,7 @@ class PositionTracker:
 
     def __init__(self, site: Site) -> None:
         self.position = wal.UNKNOWN
+        self.unusable_wal: tuple[int, int] | None = None
         self._site = site
         self._read_at: object = None
         self._updating: asyncio.Task[None] | None = None
@@ -35,9 +36,15 @@ class PositionTracker:
         """The files are read again only after they have changed."""
         if state.timeline:
             self.position, self._read_at = (state.timeline, state.received_lsn), None
+            self.unusable_wal = None
         elif (stamp := (epoch, self._last_change())) != self._read_at:
-            self.position = await asyncio.to_thread(data_directory.position, self._site)
+            self.position, self.unusable_wal = await asyncio.to_thread(self._read, epoch)
             self._read_at = stamp
+
+    def _read(self, epoch: int) -> tuple[tuple[int, int], tuple[int, int] | None]:
+        position = data_directory.position(self._site)
+        is_unusable = position == wal.UNKNOWN and data_directory.has_copy(self._site, epoch)
+        return position, wal.end_of_files(self._site.home.database) if is_unusable else None
 
     def _last_change(self) -> list[int]:
         data, times = self._site.home.database, []

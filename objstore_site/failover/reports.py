@@ -73,6 +73,8 @@ class Report(msgspec.Struct, frozen=True, kw_only=True):
     # Both are 0 if it has none, or runs a release that does not say.
     wal_timeline: int = 0
     wal_lsn: int = 0
+    # Where the WAL of a copy ends that cannot start, because its control file is damaged.
+    unusable_wal: tuple[int, int] | None = None
     # Whether it runs as a standby, and has reached that position.
     has_replayed_its_wal: bool = False
     # None from a release that makes no probes.
@@ -113,6 +115,8 @@ class View(msgspec.Struct, frozen=True, kw_only=True):
     wants_rebuild: bool = False
     # Whether Patroni must not start yet, because it could promote an outdated copy.
     holds_patroni: bool = False
+    # Whether this host's start command lists this host, and no other.
+    lists_only_itself: bool = False
 
 
 def health_of(reports: Mapping[str, Report]) -> dict[str, Health]:

@@ -175,12 +175,19 @@ class ClusterServers:
         role = "a member" if self.site.own_entry(self._roster).is_member else "not yet a member"
         return f"PostgreSQL under Patroni, and Redis; this host is {role}"
 
+    def is_primary_damaged(self) -> bool:
+        """Whether the primary's agent has found damage, and is seeing to its repair."""
+        view = read_view(self.site.config.home)
+        return view is not None and view.is_primary_damaged
+
     def waiting_for(self) -> str:
         """What keeps this host from the database; empty once the primary answers."""
         view = read_view(self.site.config.home)
         if view is None or self._announced is None:
             return self._failure() or "the agent to start"
-        is_alone = len(view.up) == 1 < len(view.roster.members) and not view.roster.anchor
+        is_alone = (
+            len(view.up) == 1 < len(view.roster.hosts) and view.roster.anchor != self.site.name
+        )
         if is_alone and monotonic() > self._ask_again_at and self.site.config.cluster.listed_as:
             raise RestartNeeded  # its password may be outdated, which a start finds out
         url = self.site.database_url(view.roster, view.primary)

@@ -23,6 +23,7 @@ from objstore_core.base.errors import ConfigurationError
 from objstore_core.base.io.files import replace_durably
 from objstore_site.failover import members, rotation, urls
 from objstore_site.failover import roster as rosters
+from objstore_site.failover.reports import read_view
 from objstore_site.failover.site import Site
 from objstore_site.home import membership
 from objstore_site.home.database_path import has_files
@@ -96,6 +97,11 @@ def issue_token(config: Config, node_address: str | None) -> str:
         raise ConfigurationError(
             "The cluster's password is being rotated. If that was interrupted, run `objstore"
             " cluster rotate-password` again."
+        )
+    if (view := read_view(config.home)) and view.lists_only_itself:
+        raise ConfigurationError(
+            "This host lists only itself, so it would found a second store if it were wiped."
+            " Restart it with the list of all hosts."
         )
     secret = secrets.token_bytes(32)
     invitation = invitation_of(config, host)

@@ -32,7 +32,8 @@ if TYPE_CHECKING:
 
 REPORT_EVERY_S = 10.0
 PREPARATIONS_IN_A_CLUSTER = 10
-REPAIR_WAIT_S = 45.0
+# How long, and how often, the primary gets to confirm that an error is due to damage.
+CONFIRM_WITHIN_S, UNCONFIRMED_ERRORS = 45.0, 3
 # These replace or copy the data directory, so the child runs PostgreSQL itself meanwhile.
 _RECOVERIES = {Step.REBUILD, Step.REPLACE_DAMAGED, Step.REPLACE_LIVE_COPY, Step.MERGE}
 _ACTIVITIES = {Step.CHECK_PAGES: "checking", Step.CHECK_ROWS: "checking", Step.MIGRATE: "migrating"}
@@ -57,6 +58,7 @@ class Start:
         self._supervisor, self._terminal = supervisor, supervisor.terminal
         self._preparation: Preparation | None = None
         self._are_servers_running = False
+        self._unconfirmed_errors = 0
         self.servers: LocalServers | ClusterServers | None = None
         self.plan: Plan | None = None
 
@@ -213,9 +215,15 @@ class Start:
 
     def _wait_for_repair(self, error: str) -> None:
         """The primary's agent leads the repair, and needs this host's servers for it."""
+        assert self._cluster is not None
+        if self._unconfirmed_errors == UNCONFIRMED_ERRORS:
+            raise Complaint(f"The database cannot be prepared: {error}")
+        self._unconfirmed_errors += 1
         self._terminal.step("database", f"may be damaged; waiting for its repair. {error}")
-        until = monotonic() + REPAIR_WAIT_S
-        while monotonic() < until:
+        until = monotonic() + CONFIRM_WITHIN_S
+        while (is_confirmed := self._cluster.is_primary_damaged()) or monotonic() < until:
+            if is_confirmed:
+                self._unconfirmed_errors = 0
             self._supervisor.sleep(LOOK_EVERY_S)
             self._supervisor.restart_dead()
 

@@ -14,7 +14,6 @@ from pathlib import Path
 import psycopg
 
 from objstore_core.base.config import environment
-from objstore_core.base.db.damage import DatabaseDamaged
 from objstore_core.base.errors import BackupError, ConfigurationError, InvalidRequest, StoreError
 from objstore_core.base.isolation import python_command
 from objstore_features.backup import catalog, scratch
@@ -27,6 +26,7 @@ from objstore_site.home.drives import all_drives
 from objstore_site.recovery import last_changes
 from objstore_site.recovery.lost_database import Source, Survey
 from objstore_site.recovery.restore import Restored, consequence, open_drives
+from objstore_site.system.complaint import Complaint
 from objstore_site.system.waiting import NotInTime
 from storage_nodes.journal.rebuild import history
 from storage_nodes.journal.rebuild.directories import Directory
@@ -149,16 +149,19 @@ def journaling_own_copy(
     def salvage(site: Site, nodes: Sequence[str]) -> None:
         data = site.home.database.resolve()
         copy, log = data.with_name(f"{data.name}.salvaging"), site.home.logs / "postgresql.log"
-        directories = open_drives(all_drives(site.home.path), nodes)[0]
+        directories: list[Directory] = []
         shutil.rmtree(copy, ignore_errors=True)
         try:
+            directories = open_drives(all_drives(site.home.path), nodes)[0]
             _copy_for_promotion(data, copy)
             server = EmbeddedPostgres(copy, site.postgres_sockets, log=log, settings=_PROMOTION)
-            server.start()
-            server.stop()
+            try:
+                server.start()
+            finally:
+                last_changes.stop(server)
             if not last_changes.salvage(copy, directories, say):
                 raise RuntimeError("It does not start.")
-        except (StoreError, RuntimeError, DatabaseDamaged, OSError, NotInTime) as error:
+        except (StoreError, RuntimeError, OSError, ValueError, Complaint, NotInTime) as error:
             problem = "This host's copy of the database may have commits that the journal lacks."
             problem += f" {getattr(error, 'message', error)}"
             if not accept_gaps:

@@ -14,8 +14,6 @@ from objstore_site.failover.site import Site
 def newer_host(site: Site, roster: Roster, reports: Mapping[str, Report]) -> str:
     """The running member whose copy is furthest ahead of this host's; empty if none is ahead."""
     is_damaged = damage_mark.read(site, roster.epoch) is not None
-    has_copy = not roster.is_ha or data_directory.has_copy(site, roster.epoch)
-    own = data_directory.position(site) if has_copy else (0, 0)
     others = (reports.get(host.name) for host in roster.members if host.name != site.name)
     positions = {
         one.profile.name: (one.wal_timeline, one.wal_lsn)
@@ -23,7 +21,7 @@ def newer_host(site: Site, roster: Roster, reports: Mapping[str, Report]) -> str
         if one and one.roster.epoch == roster.epoch and (is_damaged or not one.damage)
     }
     best = max(positions, key=positions.__getitem__, default="")
-    return best if best and positions[best] > own else ""
+    return best if best and positions[best] > _own_position(site, roster) else ""
 
 
 def require_newest(site: Site, roster: Roster, reports: Mapping[str, Report], remedy: str) -> None:
@@ -32,3 +30,31 @@ def require_newest(site: Site, roster: Roster, reports: Mapping[str, Report], re
         raise InvalidRequest(
             f"{name} has a newer copy of the database, so nothing was changed. {remedy}"
         )
+    for name, one in reports.items():
+        is_comparable = name != site.name and one.roster.epoch == roster.epoch
+        if is_comparable and one.unusable_wal and one.unusable_wal > _own_position(site, roster):
+            raise InvalidRequest(
+                f"{name} has newer commits, in a copy whose control file is damaged, so nothing"
+                f" was changed. {remedy}"
+            )
+
+
+def require_no_failover(
+    roster: Roster, before: Mapping[str, Report], now: Mapping[str, Report]
+) -> None:
+    """Raises `InvalidRequest` if a host was promoted between the two sets of reports."""
+
+    def timeline(reports: Mapping[str, Report]) -> int:
+        current = (one for one in reports.values() if one.roster.epoch == roster.epoch)
+        return max((one.wal_timeline for one in current), default=0)
+
+    if timeline(now) > timeline(before) > 0:
+        raise InvalidRequest(
+            "The cluster has failed over meanwhile, so nothing was changed. See `objstore status`"
+            " before you try again."
+        )
+
+
+def _own_position(site: Site, roster: Roster) -> tuple[int, int]:
+    has_copy = not roster.is_ha or data_directory.has_copy(site, roster.epoch)
+    return data_directory.position(site) if has_copy else (0, 0)

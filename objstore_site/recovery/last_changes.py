@@ -210,10 +210,11 @@ def embedded(data: Path) -> Iterator[Connection]:
             ) as connection:
                 yield connection
         finally:
-            _stop(server)
+            stop(server)
 
 
-def _stop(server: EmbeddedPostgres) -> None:
+def stop(server: EmbeddedPostgres) -> None:
+    """Kills a server that does not stop in time."""
     if (process := server.process) is None:
         return
     try:

@@ -180,10 +180,9 @@ def recover(
             fcntl.flock(lock, fcntl.LOCK_EX | fcntl.LOCK_NB)
         except BlockingIOError:
             raise InvalidRequest("A recovery is already running on this host.") from None
-        is_gated = not (accept_gaps or primary_of(survey.roster, survey.reports))
-        if is_gated:
+        if not (accept_gaps or primary_of(survey.roster, survey.reports)):
             gate.require_newest(survey.site, survey.roster, survey.reports, _REMEDY)
-        return _recover(survey, source, say, salvage, is_gated=is_gated)
+        return _recover(survey, source, say, salvage, is_gated=not accept_gaps)
 
 
 def _recover(
@@ -214,7 +213,11 @@ def _recover(
         nodes = _wait_until_paused(survey, agents, paused, needs_drives=source is not None)
         data_directory.undo_replacement(site)
         if is_gated:  # a host may have started, or have been promoted, since the survey
-            gate.require_newest(site, paused, agents.survey(survey.others)[1], _REMEDY)
+            reports = agents.survey(survey.others)[1]
+            if primary_of(survey.roster, survey.reports):
+                gate.require_no_failover(paused, survey.reports, reports)
+            else:
+                gate.require_newest(site, paused, reports, _REMEDY)
         if salvage:
             salvage(site, nodes)
         if source and (

@@ -60,7 +60,9 @@ SELECT c.oid, c.oid::regclass::text, coalesce(pg_partition_root(c.oid), c.oid)::
 # A table whose row in pg_class is lost would go unchecked. The test of relkind reads the table
 # itself, where an index alone would still list the row.
 _UNLISTED = """
-SELECT typrelid FROM pg_type WHERE typrelid <> 0 UNION SELECT indexrelid FROM pg_index
+SELECT typrelid FROM pg_type WHERE typrelid <> 0 AND typnamespace = current_schema()::regnamespace
+ UNION SELECT * FROM (SELECT unnest(ARRAY[indexrelid, indrelid]) FROM pg_index
+                      UNION ALL SELECT seqrelid FROM pg_sequence) every_schema WHERE %s
 EXCEPT SELECT oid FROM pg_class WHERE relkind <> ''
 """
 # The tables that have no pages, and whose indexes have only their first.
@@ -167,7 +169,7 @@ class _Checker:
         names = {table.name for table in tables}
         lacks_index = any(table.is_catalog and not table.indexes for table in tables)
         lacks_catalog = self._tools.reads_pages and not names >= {"pg_class", "pg_index"}
-        if lacks_index or lacks_catalog or self._run(_UNLISTED):
+        if lacks_index or lacks_catalog or self._run(_UNLISTED, self._tools.reads_pages):
             raise DatabaseDamaged("Rows of PostgreSQL's catalog are missing.")
         # The first finding ends the check, and must not hide one that stops requests.
         return sorted(

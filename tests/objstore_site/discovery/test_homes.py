@@ -10,6 +10,7 @@ from msgspec.structs import replace as with_fields
 
 from objstore_core.base import key_files
 from objstore_core.base.config import preview
+from objstore_core.base.errors import ConfigurationError
 from objstore_core.base.settings.sources import RawValue
 from objstore_site.discovery import own_home, responder
 from objstore_site.discovery.messages import State
@@ -168,9 +169,21 @@ def test_the_only_possible_primary_is_invited_if_it_still_has_its_database(hosts
     (Home(hosts.second.home).database / "PG_VERSION").write_text("16")
     assert "password" not in hosts.ask().invitation
     (hosts.second.home / "keys/members.json").write_text("noise")
+    Site.of(hosts.first).store_roster(hosts.view.roster)
+    rotated = replace(membership.read(hosts.second.home), password="cd" * 24)
+    membership.write(hosts.second.home, rotated)
 
     assert hosts.join() == hosts.name
     assert hosts.greeting(hosts.second).state is State.MEMBER
+    assert membership.read(hosts.second.home).password == rotated.password
+
+
+def test_a_host_that_lists_only_itself_issues_no_token(hosts, monkeypatch):
+    monkeypatch.setattr(joining, "read_view", lambda home: SimpleNamespace(lists_only_itself=True))
+    address = membership.read(hosts.first.home).address
+
+    with pytest.raises(ConfigurationError, match="lists only itself"):
+        joining.issue_token(hosts.first, f"http://{address}:9100")
 
 
 def test_a_host_with_several_nodes_gets_a_new_name_only_if_its_home_is_lost(hosts):

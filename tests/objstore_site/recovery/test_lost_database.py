@@ -11,6 +11,7 @@ from objstore_site.failover.roster import Host, Profile, Role, Roster
 from objstore_site.failover.site import Site
 from objstore_site.home import membership
 from objstore_site.home.membership import Membership
+from objstore_site.recovery import cluster
 from objstore_site.recovery import lost_database as recovery
 from objstore_site.recovery.lost_database import Survey
 
@@ -176,3 +177,39 @@ def test_no_command_replaces_the_database_while_a_running_host_is_ahead(site, ag
         recovery.require_lost_database(site)
 
     assert recovery.recover(found, lambda *_: fill(site, "16"), print, accept_gaps=True).epoch == 1
+
+
+def test_a_failover_after_the_survey_ends_the_recovery(site, agents, monkeypatch):
+    primary = Report(profile=HOSTS[0].profile, roster=ROSTER, wal_timeline=1, is_primary=True)
+    found = Survey(site, ROSTER, agents.survey()[1] | {"a": replace(primary, has_quorum=True)})
+    agents.rosters["b"], unchanged = ROSTER, agents.survey
+
+    def with_a_promotion(also=()):
+        roster, reports = unchanged()
+        return roster, reports | {"b": replace(reports["b"], wal_timeline=2)}
+
+    monkeypatch.setattr(agents, "survey", with_a_promotion)
+
+    with pytest.raises(InvalidRequest, match="has failed over meanwhile"):
+        recovery.recover(found, lambda *_: fill(site, "17"), print)
+    assert {(one.epoch, one.recovering) for one in agents.rosters.values()} == {(0, "")}
+
+
+def test_commits_behind_a_damaged_control_file_count(site, agents, monkeypatch):
+    monkeypatch.setattr(data_directory, "position", lambda site: (2, 500))
+    survey(site, "b", unusable_wal=(2, 500)).require_newest()
+
+    with pytest.raises(InvalidRequest, match="b has newer commits"):
+        survey(site, "b", unusable_wal=(2, 501)).require_newest()
+
+
+def test_a_copy_that_cannot_start_is_given_up_only_on_request(site, monkeypatch):
+    (site.home.database / "PG_VERSION").write_text("noise")
+    monkeypatch.setattr(cluster, "open_drives", lambda *_: ([], []))
+    found, said = survey(site, "ad"), []
+
+    with pytest.raises(InvalidRequest, match="add --accept-gaps"):
+        cluster.journaling_own_copy(found, said.append, accept_gaps=False)(site, [])
+    cluster.journaling_own_copy(found, said.append, accept_gaps=True)(site, [])
+
+    assert "commits that the journal lacks" in said[0]

@@ -42,10 +42,13 @@ def test_a_copy_of_another_epoch_or_an_unfinished_clone_has_no_position(site, se
     assert data_directory.position(site) == (0, 0)
 
 
-def test_a_copy_with_a_damaged_control_file_has_no_position(site, server):
+async def test_a_copy_with_a_damaged_control_file_has_no_position(site, server):
     server.stop()
+    reached, tracker = data_directory.position(site), PositionTracker(site)
     with (site.home.database / "global/pg_control").open("r+b") as file:
         file.seek(32)
         file.write(b"\x7f" * 24)  # the last checkpoint, with its timeline
 
     assert data_directory.position(site) == (0, 0)
+    await tracker.update(DatabaseState(), 0)
+    assert tracker.unusable_wal == reached
