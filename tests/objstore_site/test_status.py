@@ -11,6 +11,7 @@ SERVING = {name: {name} for name in "abc"}
 @pytest.fixture
 def cluster():
     """Three healthy nodes, each with one drive on its own disk."""
+    room = {"size_bytes": 1 << 40, "free_bytes": 1 << 38, "trash_bytes": 0, "group": "default"}
     return {
         "policies": [{"drives": 2, "disks": 2}],
         "metadata": {
@@ -30,7 +31,9 @@ def cluster():
         "observed": {"fresh": True},
         "groups": [],
         "nodes": [{"name": name, "state": "up"} for name in SERVING],
-        "drives": [{"id": name, "uuid": name, "node": name, "state": "active"} for name in SERVING],
+        "drives": [
+            {"id": name, "uuid": name, "node": name, "state": "active"} | room for name in SERVING
+        ],
     }
 
 
@@ -90,3 +93,10 @@ def test_a_node_whose_drives_were_removed_is_not_missed(cluster):
     cluster["drives"][2]["state"] = "removed"
 
     assert report_of(cluster, {"a": {"a"}, "b": {"b"}}).state == "healthy"
+
+
+@pytest.mark.parametrize(("trash_bytes", "is_full"), [(0, True), (1 << 30, False)])
+def test_one_full_drive_is_named_unless_its_trash_makes_room(cluster, trash_bytes, is_full):
+    cluster["drives"][0] |= {"free_bytes": 0, "trash_bytes": trash_bytes, "path": "/mnt/disk1"}
+
+    assert ("/mnt/disk1 is full" in str(report_of(cluster).problems)) == is_full

@@ -60,6 +60,7 @@ def all_parts() -> list[Part]:
         *pytest_parts(),
         *chaos_parts(_chaos_cases()),
         *damage_parts(),
+        *host_parts(),
     ]
 
 
@@ -70,6 +71,10 @@ def damage_parts() -> Iterator[Part]:
         for number in range(1, count + 1):
             command = ["make", "damage-sweep", f"ARGS=--part {name} --slice {number}/{count}"]
             yield Part(f"damage-{name}-{number}", command, runs_pytest=False)
+
+
+def host_parts() -> Iterator[Part]:
+    """Yield the slices of the campaign of host faults."""
     for number in (1, 2, 3):
         command = ["make", "host-campaign", f"ARGS=--slice {number}/3"]
         yield Part(f"hosts-{number}", command, runs_pytest=False)
