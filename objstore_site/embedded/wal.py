@@ -51,11 +51,11 @@ def position(data: Path) -> tuple[int, int]:
         return UNKNOWN
 
 
-def end_of_files(data: Path) -> tuple[int, int] | None:
-    """Where the WAL ends, whatever the control file holds. None for an unfinished clone."""
-    with suppress(OSError, ValueError, RuntimeError, subprocess.TimeoutExpired):
-        if (data / "global" / "pg_control").exists():
-            binaries = programs.postgresql(int((data / "PG_VERSION").read_text()))
+def end_of_files(data: Path, major: int | None) -> tuple[int, int] | None:
+    """Where the WAL ends, whatever the other files hold. None for an unfinished clone."""
+    with suppress(OSError, RuntimeError, subprocess.TimeoutExpired):
+        if major and not (data / "backup_label").exists():
+            binaries = programs.postgresql(major)
             return _last_record_end(binaries, data)
     return None
 

@@ -43,8 +43,10 @@ class PositionTracker:
 
     def _read(self, epoch: int) -> tuple[tuple[int, int], tuple[int, int] | None]:
         position = data_directory.position(self._site)
-        is_unusable = position == wal.UNKNOWN and data_directory.has_copy(self._site, epoch)
-        return position, wal.end_of_files(self._site.home.database) if is_unusable else None
+        if position != wal.UNKNOWN or not data_directory.has_copy(self._site, epoch):
+            return position, None
+        major = self._site.postgres_major or self._site.stored_roster().postgres_major
+        return position, wal.end_of_files(self._site.home.database, major)
 
     def _last_change(self) -> list[int]:
         data, times = self._site.home.database, []

@@ -37,7 +37,7 @@ from objstore_site.failover import (
 from objstore_site.failover.merge_trigger import MergeTrigger
 from objstore_site.failover.program import Program
 from objstore_site.failover.reports import View, read_view, view_file
-from objstore_site.failover.roster import Role, Roster
+from objstore_site.failover.roster import Host, Role, Roster
 from objstore_site.failover.site import Site, replace_quickly
 from objstore_site.home import database_path
 from objstore_site.home.membership import POSTGRES_PORT, REDIS_PORT
@@ -49,7 +49,7 @@ from objstore_site.system.complaint import Complaint, RestartNeeded
 from objstore_site.system.installation import REPOSITORY
 from objstore_site.system.marks import MARK
 
-_STOP_WITHIN_S, _ASK_AGAIN_S = 60.0, 120.0
+_STOP_WITHIN_S, _ASK_AGAIN_S = 60.0, 60.0
 _ETCD_ATTEMPTS = 3
 _NO_DAMAGE = re.compile("no space left|quota|bind: |permission denied|read-only|no such host")
 
@@ -73,7 +73,7 @@ class ClusterServers:
         self._needs_reload = False
         self._patroni_voters: set[str] = set()
         self._announced: Servers | None = None
-        self._ask_again_at = monotonic() + _ASK_AGAIN_S
+        self._ask_again_at, self._was_unheard = monotonic() + _ASK_AGAIN_S, False
 
     @classmethod
     def of(cls, config: Config) -> ClusterServers | None:
@@ -180,15 +180,23 @@ class ClusterServers:
         view = read_view(self.site.config.home)
         return view is not None and view.is_primary_damaged
 
+    def _is_shut_out(self, view: View) -> bool:
+        """Whether another member's agent has long been listening, while this host hears nobody."""
+        if len(view.up) > 1 or view.roster.anchor == self.site.name:
+            self._was_unheard = False
+        elif monotonic() > self._ask_again_at:
+            self._ask_again_at = monotonic() + _ASK_AGAIN_S
+            others = (one for one in view.roster.members if one.name != self.site.name)
+            before, self._was_unheard = self._was_unheard, any(map(_agent_listens, others))
+            return before and self._was_unheard
+        return False
+
     def waiting_for(self) -> str:
         """What keeps this host from the database; empty once the primary answers."""
         view = read_view(self.site.config.home)
         if view is None or self._announced is None:
             return self._failure() or "the agent to start"
-        is_alone = (
-            len(view.up) == 1 < len(view.roster.hosts) and view.roster.anchor != self.site.name
-        )
-        if is_alone and monotonic() > self._ask_again_at and self.site.config.cluster.listed_as:
+        if self.site.config.cluster.listed_as and self._is_shut_out(view):
             raise RestartNeeded  # its password may be outdated, which a start finds out
         url = self.site.database_url(view.roster, view.primary)
         with suppress(psycopg.OperationalError):
@@ -464,3 +472,9 @@ def _is_listening(site: Site) -> bool:
     except OSError:
         return False
     return True
+
+
+def _agent_listens(host: Host) -> bool:
+    with suppress(OSError), socket.create_connection((host.address, host.profile.agent_port), 1):
+        return True
+    return False

@@ -33,7 +33,7 @@ if TYPE_CHECKING:
 REPORT_EVERY_S = 10.0
 PREPARATIONS_IN_A_CLUSTER = 10
 # How long, and how often, the primary gets to confirm that an error is due to damage.
-CONFIRM_WITHIN_S, UNCONFIRMED_ERRORS = 45.0, 3
+CONFIRM_WITHIN_S, UNCONFIRMED_ERRORS = 90.0, 8
 # These replace or copy the data directory, so the child runs PostgreSQL itself meanwhile.
 _RECOVERIES = {Step.REBUILD, Step.REPLACE_DAMAGED, Step.REPLACE_LIVE_COPY, Step.MERGE}
 _ACTIVITIES = {Step.CHECK_PAGES: "checking", Step.CHECK_ROWS: "checking", Step.MIGRATE: "migrating"}

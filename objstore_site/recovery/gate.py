@@ -10,6 +10,11 @@ from objstore_site.failover.reports import Report
 from objstore_site.failover.roster import Roster
 from objstore_site.failover.site import Site
 
+FAILED_OVER = (
+    "The cluster has failed over meanwhile, so nothing was changed. See `objstore status` before"
+    " you try again."
+)
+
 
 def newer_host(site: Site, roster: Roster, reports: Mapping[str, Report]) -> str:
     """The running member whose copy is furthest ahead of this host's; empty if none is ahead."""
@@ -34,25 +39,17 @@ def require_newest(site: Site, roster: Roster, reports: Mapping[str, Report], re
         is_comparable = name != site.name and one.roster.epoch == roster.epoch
         if is_comparable and one.unusable_wal and one.unusable_wal > _own_position(site, roster):
             raise InvalidRequest(
-                f"{name} has newer commits, in a copy whose control file is damaged, so nothing"
-                f" was changed. {remedy}"
+                f"{name} may have newer commits, but its copy of the database cannot start, so"
+                " nothing was changed. Start any other member or, to give those commits up, run"
+                " `objstore cluster recover --accept-gaps` here."
             )
 
 
-def require_no_failover(
-    roster: Roster, before: Mapping[str, Report], now: Mapping[str, Report]
-) -> None:
-    """Raises `InvalidRequest` if a host was promoted between the two sets of reports."""
-
-    def timeline(reports: Mapping[str, Report]) -> int:
-        current = (one for one in reports.values() if one.roster.epoch == roster.epoch)
-        return max((one.wal_timeline for one in current), default=0)
-
-    if timeline(now) > timeline(before) > 0:
-        raise InvalidRequest(
-            "The cluster has failed over meanwhile, so nothing was changed. See `objstore status`"
-            " before you try again."
-        )
+def require_no_failover(primary: Report, reports: Mapping[str, Report]) -> None:
+    """Raises `InvalidRequest` if a host was promoted after the primary had made its report."""
+    current = (one for one in reports.values() if one.roster.epoch == primary.roster.epoch)
+    if any(one.wal_timeline > primary.wal_timeline > 0 for one in current):
+        raise InvalidRequest(FAILED_OVER)
 
 
 def _own_position(site: Site, roster: Roster) -> tuple[int, int]:

@@ -212,12 +212,11 @@ def _recover(
         say("Waiting for the hosts to pause.")
         nodes = _wait_until_paused(survey, agents, paused, needs_drives=source is not None)
         data_directory.undo_replacement(site)
-        if is_gated:  # a host may have started, or have been promoted, since the survey
-            reports = agents.survey(survey.others)[1]
-            if primary_of(survey.roster, survey.reports):
-                gate.require_no_failover(paused, survey.reports, reports)
-            else:
-                gate.require_newest(site, paused, reports, _REMEDY)
+        reports = agents.survey(survey.others)[1]
+        if primary := primary_of(survey.roster, survey.reports):
+            gate.require_no_failover(survey.reports[primary.name], reports)
+        elif is_gated:  # a host may have started, or have been promoted, since the survey
+            gate.require_newest(site, paused, reports, _REMEDY)
         if salvage:
             salvage(site, nodes)
         if source and (

@@ -17,7 +17,7 @@ from objstore_site.failover.client import primary_of
 from objstore_site.failover.merge_trigger import Attempt, rebuild_subject
 from objstore_site.failover.reports import read_view
 from objstore_site.failover.site import Site
-from objstore_site.recovery import lost_database
+from objstore_site.recovery import gate, lost_database
 from objstore_site.recovery.cluster import FromOwnCopy, flush_journal, salvaging
 from objstore_site.recovery.lost_database import Source, Survey
 from objstore_site.system.waiting import NotInTime, wait_until
@@ -111,6 +111,10 @@ def _run(
     handler = signal.signal(signal.SIGTERM, signal.default_int_handler)
     try:
         lost_database.recover(survey, source, say, salvage=salvage)
+    except StoreError as error:
+        if error.message == gate.FAILED_OVER:
+            subject = ""  # nothing was tried
+        raise
     except KeyboardInterrupt:
         subject = ""  # it has not failed, so the next start tries again
         raise

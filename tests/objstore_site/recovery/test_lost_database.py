@@ -179,7 +179,8 @@ def test_no_command_replaces_the_database_while_a_running_host_is_ahead(site, ag
     assert recovery.recover(found, lambda *_: fill(site, "16"), print, accept_gaps=True).epoch == 1
 
 
-def test_a_failover_after_the_survey_ends_the_recovery(site, agents, monkeypatch):
+@pytest.mark.parametrize("accept_gaps", [False, True])
+def test_a_failover_after_the_survey_ends_the_recovery(site, agents, monkeypatch, accept_gaps):
     primary = Report(profile=HOSTS[0].profile, roster=ROSTER, wal_timeline=1, is_primary=True)
     found = Survey(site, ROSTER, agents.survey()[1] | {"a": replace(primary, has_quorum=True)})
     agents.rosters["b"], unchanged = ROSTER, agents.survey
@@ -191,7 +192,7 @@ def test_a_failover_after_the_survey_ends_the_recovery(site, agents, monkeypatch
     monkeypatch.setattr(agents, "survey", with_a_promotion)
 
     with pytest.raises(InvalidRequest, match="has failed over meanwhile"):
-        recovery.recover(found, lambda *_: fill(site, "17"), print)
+        recovery.recover(found, lambda *_: fill(site, "17"), print, accept_gaps=accept_gaps)
     assert {(one.epoch, one.recovering) for one in agents.rosters.values()} == {(0, "")}
 
 
@@ -199,7 +200,7 @@ def test_commits_behind_a_damaged_control_file_count(site, agents, monkeypatch):
     monkeypatch.setattr(data_directory, "position", lambda site: (2, 500))
     survey(site, "b", unusable_wal=(2, 500)).require_newest()
 
-    with pytest.raises(InvalidRequest, match="b has newer commits"):
+    with pytest.raises(InvalidRequest, match="b may have newer commits"):
         survey(site, "b", unusable_wal=(2, 501)).require_newest()
 
 

@@ -52,3 +52,7 @@ async def test_a_copy_with_a_damaged_control_file_has_no_position(site, server):
     assert data_directory.position(site) == (0, 0)
     await tracker.update(DatabaseState(), 0)
     assert tracker.unusable_wal == reached
+
+    (site.home.database / "global/pg_control").unlink()
+    await tracker.update(DatabaseState(), 0)
+    assert tracker.unusable_wal == reached
