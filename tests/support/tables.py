@@ -29,7 +29,16 @@ def rows(url: str, tables: Iterable[str] = TABLES) -> dict[str, list[dict[str, A
             for row in listed:
                 for column in NOT_COMPARED.get(table, ()):
                     row.pop(column)
+                if table == "store_instance":
+                    row["drives"] = _without_runs(row["drives"])
             if table == "usage":
                 listed = [row for row in listed if row["versions"]]
             found[table] = sorted(listed, key=lambda row: json.dumps(row, sort_keys=True))
     return found
+
+
+def _without_runs(recorded):
+    """Each start records the drives' fingerprints again, under the id of its run."""
+    if not isinstance(recorded, dict):
+        return recorded
+    return {key: _without_runs(one) for key, one in recorded.items() if not key.startswith("run ")}
