@@ -316,7 +316,9 @@ def test_the_buckets_of_a_stalled_remote_take_turns_on_few_threads(
     else:
         monkeypatch.setattr(admission, "SLOW_S", 0)
     released = threading.Event()
-    front.misbehave(lambda call: call.key, lambda call: released.wait(120) and front.forward(call))
+    front.misbehave(
+        lambda call: call.key in jobs, lambda call: released.wait(120) and front.forward(call)
+    )
 
     with ExitStack() as stack:
         stack.enter_context(configuration.override(jobs={"external_threads": 4}))
