@@ -52,6 +52,8 @@ INDEXES = {
     " AND storage_policy LIKE 'ec-%'",
 }
 SMALL_TABLE_BYTES = 16 << 20
+# Their concurrent builds can leave out rows that are updated meanwhile.
+UNSAFE_SERVERS = range(140000, 140004)
 
 _MISSING = """
     SELECT name FROM unnest(%s::text[]) AS name
@@ -72,6 +74,11 @@ def ensure() -> None:
         else:
             statements.changed(f"DROP INDEX IF EXISTS {name}")
             statements.changed(f"CREATE INDEX {_definition(name)}".replace("%", "%%"))
+
+
+def can_build_concurrently() -> bool:
+    """Whether this release of PostgreSQL does that correctly."""
+    return int(statements.one("SHOW server_version_num")) not in UNSAFE_SERVERS
 
 
 def build_concurrently(name: str) -> bool:

@@ -10,6 +10,7 @@ import logging
 from collections.abc import Iterator
 from typing import Any, NamedTuple
 
+from objects.maintenance.indexes import UNSAFE_SERVERS
 from objstore_core.base.db.conninfo import Connection
 from objstore_core.base.db.damage import DatabaseDamaged
 from objstore_core.jobs.catalogue import SCRUB_METADATA, SHRINK_TABLES
@@ -30,8 +31,6 @@ _PAGE_BYTES = 8192
 _PAGES_PER_STEP = 8
 # Times the size of the live rows: for their new index entries, and an index with its sort and WAL.
 _ROOM_FACTOR = 4
-# Their concurrent reindex can leave out rows that are updated meanwhile.
-_UNSAFE_SERVERS = range(140000, 140004)
 
 _LOCK = """
 SELECT pg_try_advisory_lock(hashtext('indexes'))
@@ -69,7 +68,7 @@ def shrink_tables(subject: str, cursor: Any, context: Context) -> Iterator[Step]
             raise NotYet("giving way to a check of the database", after_s=60)
 
     with database.connect() as connection:
-        if connection.info.server_version in _UNSAFE_SERVERS:
+        if connection.info.server_version in UNSAFE_SERVERS:
             raise GiveUp("PostgreSQL before 14.4 can corrupt an index that it rebuilds. Update it.")
         if connection.execute(_LOCK).fetchone() != (True,):
             raise NotYet("the database is being checked or indexed", after_s=60)
