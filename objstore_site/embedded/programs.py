@@ -18,7 +18,9 @@ import sys
 from collections.abc import Sequence
 from functools import cache
 from pathlib import Path
+from time import monotonic
 
+from objstore_core.base import backoff
 from objstore_core.base.install_hints import IMAGE_MARKER
 from objstore_site.system import temporary
 from objstore_site.system.installation import REPOSITORY
@@ -54,6 +56,9 @@ ETCD_FETCHED = FETCHED.with_name(f"servers-etcd-{ETCD[0]}.{ETCD[1]}")
 ETCD_SUPPORTED = ((3, 4), (3, 5), (3, 6), (3, 7))
 FETCHED_WITHIN_S = 900
 ATTEMPTS = 3
+_RETRY_S, _MAX_RETRY_S = 10.0, 300.0
+# By directory: the failures in a row, the time of the next attempt, and the last reason.
+_failed_fetches: dict[Path, tuple[int, float, str]] = {}
 
 # Debian keeps each major version's programs in a directory of its own, off the PATH.
 DEBIAN = Path("/usr/lib/postgresql")
@@ -184,7 +189,7 @@ def etcd(minor: Version | None = None) -> Path:
     earlier = _fetched_unpinned_etcd()
     if not are_fetched(directory, packages) and earlier and version_of(earlier)[:2] == wanted:
         return earlier
-    why = fetch(directory, packages)
+    why = _fetch_with_backoff(directory, packages)
     if not why:
         return directory / "bin/etcd"
     for found in (earlier, shutil.which("etcd")):
@@ -257,6 +262,17 @@ def fetch(directory: Path, packages: Sequence[str]) -> str:
         if done.returncode > 0:
             break
     return (done.stderr.splitlines() or [f"exit code {done.returncode}"])[-1]
+
+
+def _fetch_with_backoff(directory: Path, packages: Sequence[str]) -> str:
+    """Like `fetch`, for the runner, which asks again every few seconds."""
+    failures, retry_at, why = _failed_fetches.get(directory, (0, 0.0, ""))
+    if monotonic() < retry_at and not are_fetched(directory, packages):
+        return why
+    if why := fetch(directory, packages):
+        delay_s = backoff.delay_s(failures + 1, _RETRY_S, _MAX_RETRY_S)
+        _failed_fetches[directory] = (failures + 1, monotonic() + delay_s, why)
+    return why
 
 
 def are_fetched(directory: Path = FETCHED, packages: Sequence[str] = PACKAGES) -> bool:

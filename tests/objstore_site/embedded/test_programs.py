@@ -134,3 +134,18 @@ def test_the_version_of_another_hosts_database_is_fetched(
     monkeypatch.setattr(programs, "fetch", fetch)
 
     assert programs.version_text(programs.postgresql(15) / "postgres") == "15.18"
+
+
+def test_a_failing_download_of_etcd_is_tried_ever_more_rarely(
+    alone: Path, monkeypatch: pytest.MonkeyPatch
+) -> None:
+    attempts, now = [], 0
+    monkeypatch.setattr(programs, "monotonic", lambda: now)
+    monkeypatch.setattr(programs, "fetch", lambda *_: attempts.append(now) or "no network")
+
+    while (now := now + 2) < 1000:
+        with pytest.raises(RuntimeError, match="no network"):
+            programs.etcd.__wrapped__()
+
+    assert attempts[:2] == [2, 12]
+    assert 200 < attempts[-1] - attempts[-2] <= 300
