@@ -15,6 +15,7 @@ OFF, UNAVAILABLE, PENDING, OK, OVERDUE = "off", "unavailable", "pending", "ok", 
 # How late a backup may be: it takes time, and is retried.
 GRACE_S = 2 * 3600.0
 MAX_WAL_LAG_S = 900.0
+_WAS_REPLACED = "SELECT EXISTS (SELECT FROM database_history WHERE cause <> 'start')"
 
 
 @dataclass(frozen=True, kw_only=True)
@@ -40,7 +41,7 @@ def current() -> Status:
         return Status(state=OFF, message="Scheduled backups are turned off.")
     now, row = statements.one("SELECT now()"), BackupState.objects.first()
     if row is None:
-        return Status(state=PENDING, message="The first backup is not due yet.")
+        return Status(state=PENDING, message=_unlisted(row) or "The first backup is not due yet.")
     newest = due.newest_verified(now)
     if row.unavailable and not row.destination:
         return Status(state=UNAVAILABLE, message=f"Backups are not possible. {row.unavailable}")
@@ -49,7 +50,7 @@ def current() -> Status:
     if age_s > allowed_s:
         state, message = OVERDUE, "No recent backup has passed its restore test."
     elif newest is None:
-        state, message = PENDING, "No backup has passed its restore test yet."
+        state, message = PENDING, _unlisted(row) or "No backup has passed its restore test yet."
     else:
         state, message = OK, "Backups are up to date."
     wal_lag_s = None
@@ -73,6 +74,16 @@ def current() -> Status:
         degraded_files=row.degraded_files,
         errors=tuple(dict.fromkeys(filter(None, errors))),
         chain_tested=row.tested if row.chain and row.tested_branch == row.branch else None,
+    )
+
+
+def _unlisted(row: BackupState | None) -> str:
+    """A recovered database knows no backups until the destination is listed again."""
+    if (row and row.maintained) or not statements.one(_WAS_REPLACED):
+        return ""
+    return (
+        "The database was recovered, and its next backup is pending. `objstore backup list` shows"
+        " any earlier ones."
     )
 
 

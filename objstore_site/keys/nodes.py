@@ -5,6 +5,7 @@ from __future__ import annotations
 import asyncio
 import json
 import socket
+from collections.abc import Collection
 from contextlib import suppress
 from dataclasses import dataclass, field
 from ipaddress import ip_address
@@ -61,13 +62,18 @@ class NodeState:
         return f"{self.name} ({self.address})"
 
 
-def survey() -> list[NodeState]:
-    """Ask every node that has a drive which was not removed."""
+def survey(*, down: Collection[str] = ()) -> list[NodeState]:
+    """Ask every node that has a drive which was not removed, except those known to be `down`."""
     in_use = Drive.objects.exclude(state=Drive.State.REMOVED).values("node")
     nodes = list(Node.objects.filter(pk__in=in_use).order_by("name").values_list("name", "address"))
 
+    async def ask(name: str, address: str) -> NodeState:
+        if name in down:
+            return NodeState(name, address, problem="It is down.")
+        return await _describe(name, address)
+
     async def ask_all() -> list[NodeState]:
-        return await asyncio.gather(*(_describe(name, address) for name, address in nodes))
+        return await asyncio.gather(*(ask(name, address) for name, address in nodes))
 
     return asyncio.run(ask_all())
 

@@ -18,8 +18,11 @@ from objstore_core.base.readiness_codes import ReadinessCode
 from objstore_features.backup import status as backup_status
 from objstore_features.backup import window
 from objstore_site import locks
+from objstore_site.home import membership
+from objstore_site.keys import nodes as key_nodes
 from objstore_site.processes import listeners, readiness, safety
 from objstore_site.recovery import findings as backup_findings
+from objstore_site.status.keys import add_keys
 from objstore_site.status.report import Problem, Report, State
 from objstore_site.status.storage import add_storage
 from storage_nodes.cluster import database_disks
@@ -114,7 +117,15 @@ def _add_cluster(report: Report, config: Config) -> Problem | None:
         reason = str(error).strip().partition("\n")[0]
         return Problem(State.UNAVAILABLE, f"The database cannot be used: {reason}", _DOCTOR)
     secret = keyfile.load(config.nodes.key_file).secret
-    add_storage(report, cluster, asyncio.run(_serving_drives(cluster["nodes"], secret)))
+    serving = asyncio.run(_serving_drives(cluster["nodes"], secret))
+    add_storage(report, cluster, serving)
+    try:
+        if membership.read(config.home):
+            down = {node["name"] for node in cluster["nodes"]} - serving.keys()
+            add_keys(report, config, key_nodes.survey(down=down))
+    except (StoreError, DatabaseError) as error:
+        text = f"The keys were not checked: {error}"
+        report.problems.append(Problem(State.WARNING, text, _DOCTOR))
     return None
 
 

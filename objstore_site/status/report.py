@@ -59,6 +59,7 @@ class Report:
     service: str | None = None
     backups: str | None = None
     whole_restore_from: str | None = None
+    keys: str | None = None
     problems: list[Problem] = field(default_factory=list)
 
     @property
@@ -112,7 +113,8 @@ class Report:
                 if self.database_standbys
                 else "It has no synchronous standby, so it depends on its own disk."
             )
-        restore = self.backups and "No tested backup can bring back an earlier state whole yet."
+        restore = self.backups and "No backup is known yet to bring back an earlier state whole."
         if self.whole_restore_from:
             restore = f"A restore would be whole back to {self.whole_restore_from}."
-        return facts | {"Service": self.service, "Backups": self.backups, "Restore": restore}
+        facts |= {"Service": self.service, "Backups": self.backups, "Restore": restore}
+        return facts | {"Keys": self.keys}

@@ -6,6 +6,7 @@ import shutil
 import threading
 from base64 import b64decode
 from collections import Counter
+from dataclasses import replace
 from http.server import BaseHTTPRequestHandler, HTTPServer
 
 import psycopg
@@ -34,6 +35,8 @@ from objstore_features.identity import host_keys
 from objstore_features.replication.models import Remote
 from objstore_features.replication.peers.remote_client import secret_of
 from objstore_site.keys import exporting, nodes, resealing, rotation, status
+from objstore_site.status import keys as status_keys
+from objstore_site.status.report import Report
 from storage_nodes.cluster.registration import cluster_key, register_node
 from storage_nodes.models import Drive, Node
 from storage_nodes.node import key_envelope, keyfile
@@ -268,3 +271,20 @@ def test_a_database_from_before_the_rotations_works_and_status_says_what_is_left
     export, outdated = (finding["problem"] for finding in report["findings"])
     assert "older than the last rotation" in export
     assert "earlier master key" in outdated
+
+
+def test_status_warns_of_a_cluster_with_one_host_and_no_export(hosts, tmp_path, monkeypatch):
+    monkeypatch.setattr(status_keys, "remembered_drives", lambda home: [tmp_path / "disk"])
+
+    def text(*states):
+        status_keys.add_keys(report := Report(home=""), config(), states)
+        return report.to_text()
+
+    first, second = nodes.survey()
+    assert "Warning: The keys are only in" in text(first, second)
+    for other, count in ((second, "2 hosts"), (nodes.survey(down=["b"])[1], "1 host")):
+        found = text(first, replace(other, address="http://other:9101"))
+        assert f"on {count}, with no record of an export" in found
+        assert "Warning" not in found
+    exported = [keys_of(hosts[1], kind).fingerprints[-1] for kind in Kind]
+    assert text(first, replace(second, exported=exported)).endswith("have been exported.")

@@ -1,0 +1,47 @@
+"""Where a cluster's keys are kept. For a single host, its start posts a notice instead."""
+
+from __future__ import annotations
+
+from collections.abc import Sequence
+from urllib.parse import urlsplit
+
+from objstore_core.base import key_files
+from objstore_core.base.config import Config
+from objstore_core.base.key_files import Kind
+from objstore_site.home.drives import remembered_drives
+from objstore_site.keys import nodes, on_drives
+from objstore_site.keys.nodes import NodeState
+from objstore_site.keys.status import EXPORT
+from objstore_site.status.report import Problem, Report, State
+
+
+def add_keys(report: Report, config: Config, states: Sequence[NodeState]) -> None:
+    """Say who has the current keys, and warn if the cluster has only one place for them."""
+    if not key_files.is_writable(config.nodes.key_file):
+        return  # they are managed elsewhere, and no export can be recorded
+    newest = {kind: nodes.own_file(kind).fingerprints[-1] for kind in Kind}
+    holders = {
+        urlsplit(node.address).hostname
+        for node in states
+        if all(
+            kind in node.files and newest[kind] in node.files[kind].fingerprints for kind in Kind
+        )
+    }
+    exports = [key_files.exported_fingerprints(config.nodes.key_file)]
+    exports += [node.exported for node in states]
+    found = f"They were found on {len(holders)} {'host' if len(holders) == 1 else 'hosts'}"
+    if list(newest.values()) in exports:
+        report.keys = f"{found}, and have been exported."
+        return
+    report.keys = f"{found}, with no record of an export."
+    if on_drives.is_enabled(config):
+        return
+    report.keys += " You need one if every home is lost."
+    is_alone = len({urlsplit(node.address).hostname for node in states}) == 1
+    drives = remembered_drives(config.home)
+    if is_alone and not all(drive.is_relative_to(config.home) for drive in drives):
+        problem = (
+            f"The keys are only in {config.crypto.master_key_file.parent}, because the cluster has"
+            " no other host. If that disk fails, all access keys and encrypted objects are lost."
+        )
+        report.problems.append(Problem(State.WARNING, problem, EXPORT))
