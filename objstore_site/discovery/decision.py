@@ -29,7 +29,7 @@ class Decision:
 def decide(
     own: Greeting, replies: Mapping[str, Answer | str], in_roster: Collection[str] = ()
 ) -> Decision:
-    """`replies` has every other listed host's answer, or why there is none.
+    """`replies` has the answer of every other host that is listed or has greeted, or why not.
 
     `in_roster` has those of them that this host's own roster names.
     """
@@ -85,4 +85,6 @@ def _obstacle(own: Greeting, reply: Answer | str) -> str:
         return reply
     if reply.host.state is not State.EMPTY:
         return "has data, but is not running yet"
+    if reply.host.address not in own.hosts:
+        return ""  # it has been emptied since its greeting
     return "" if set(reply.host.hosts) == set(own.hosts) else "lists other hosts"

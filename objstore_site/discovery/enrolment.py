@@ -7,7 +7,7 @@ import signal
 import sys
 import time
 from collections.abc import Iterator, Sequence
-from contextlib import closing, contextmanager
+from contextlib import closing, contextmanager, suppress
 from pathlib import Path
 
 import msgspec
@@ -17,14 +17,17 @@ from objstore_core.base import notices
 from objstore_core.base.config import Config
 from objstore_site.discovery import addresses, channel, own_home
 from objstore_site.discovery.decision import Action, Decision, decide
-from objstore_site.discovery.messages import Answer, Greeting
+from objstore_site.discovery.messages import Answer, Greeting, State
 from objstore_site.home.directory import Home
 from objstore_site.supervision.terminal import Terminal
 from objstore_site.system.complaint import Complaint
 from objstore_site.system.network import listening_ip
 
 ASK_EVERY_S = 1.0
+# Longer than a greeting that times out, and the pause before the next.
+LISTEN_BEFORE_FOUNDING_S = 8.0
 _REPEAT_EVERY_S = 30.0
+_LISTENING = Decision(Action.WAIT, "a few seconds, in case a running cluster misses this host")
 _OTHER_SECRET = "has another secret"
 
 
@@ -87,17 +90,32 @@ def _carry_out(
     elif offer and offer.invitation:
         for renewed in own_home.catch_up(config, offer.invitation):
             terminal.step("cluster", f"took {renewed} from {offer.host.address}")
+    if offer and offer.invitation and own_home.has_retired_password(config, offer.invitation):
+        terminal.complain(
+            f"{offer.host.address} uses a password of the cluster that has been rotated since."
+            " Restart it while this host runs, so that it takes the current one."
+        )
 
 
 async def _wait_for_decision(config: Config, own: Greeting, terminal: Terminal) -> Decision:
-    others = [host for host in own.hosts if host != own.address]
     roster, waiting = own_home.stored_roster(config.home), _Waiting(terminal)
     in_roster = [host.address for host in roster.hosts] if roster else []
-    with closing(await _listen(config, own)):
+    unlisted: set[str] = set()
+    with closing(await _listen(config, own, unlisted)):
+        found_from = time.monotonic() + (
+            0 if own.state is State.SINGLE else LISTEN_BEFORE_FOUNDING_S
+        )
         while True:
+            has_listened = time.monotonic() >= found_from
+            others = [host for host in (*own.hosts, *sorted(unlisted)) if host != own.address]
             answers = await asyncio.gather(*(_ask(config, own, host) for host in others))
             replies = dict(zip(others, answers, strict=True))
+            for answer in answers:
+                if isinstance(answer, Answer):
+                    unlisted.update(set(answer.unlisted).difference(own.hosts))
             decision = decide(own, replies, in_roster)
+            if decision.action is Action.FOUND and not (has_listened and unlisted <= set(others)):
+                decision = _LISTENING
             if decision.action is not Action.WAIT:
                 break
             waiting.tell(decision.reason)
@@ -109,9 +127,15 @@ async def _wait_for_decision(config: Config, own: Greeting, terminal: Terminal) 
     return decision
 
 
-async def _listen(config: Config, own: Greeting) -> asyncio.Server:
+async def _listen(config: Config, own: Greeting, unlisted: set[str]) -> asyncio.Server:
+    """Adds to `unlisted` each host with data that greets this one, and is not in its command."""
+
     async def reply(request: bytes) -> bytes:
-        return msgspec.json.encode(Answer(host=own))
+        with suppress(msgspec.DecodeError):
+            caller = msgspec.json.decode(request, type=Greeting)
+            if caller.state is not State.EMPTY and caller.address not in own.hosts:
+                unlisted.add(caller.address)
+        return msgspec.json.encode(Answer(host=own, unlisted=tuple(sorted(unlisted))))
 
     port = config.cluster.discovery_port
     try:

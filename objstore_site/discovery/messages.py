@@ -44,3 +44,5 @@ class Answer(msgspec.Struct, frozen=True, kw_only=True):
     delay: str = ""
     invitation: dict[str, Any] | None = None
     is_founding: bool = False
+    # From a waiting host: the hosts with data that it knows of, but does not list.
+    unlisted: tuple[str, ...] = ()

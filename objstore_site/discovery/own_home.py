@@ -17,7 +17,7 @@ from objstore_core.base.errors import ConfigurationError
 from objstore_core.base.io import damaged_files
 from objstore_site.discovery import addresses
 from objstore_site.discovery.messages import Answer, Greeting, State
-from objstore_site.failover import founding, rotation
+from objstore_site.failover import founding, retired_passwords, rotation
 from objstore_site.failover import roster as rosters
 from objstore_site.home import contents, location, membership
 from objstore_site.home.database_path import has_files
@@ -110,8 +110,12 @@ def join(config: Config, own: Greeting, offer: Answer) -> str:
     rosters.write(config.home, roster)
     host = joining.membership_of(offer.invitation, address, zone, node)
     is_only_primary = name == roster.anchor and own.has_database
-    if is_only_primary and (kept := _if_intact(membership.read, config.home, "host")):
-        host = replace(host, password=kept.password)  # a standby's may be from before a rotation
+    if (kept := _if_intact(membership.read, config.home, "host")) and kept.password:
+        password = _later_password(
+            config, kept.password, offer.invitation, prefers_own=is_only_primary
+        )
+        host = replace(host, password=password)
+    retired_passwords.add(config.home, offer.invitation.get("retired_passwords", ()))
     membership.write(config.home, host)
     rotation.forget(config.home)
     list(_renew_keys(config, offer.invitation))
@@ -122,13 +126,37 @@ def catch_up(config: Config, invitation: dict[str, Any]) -> Iterator[str]:
     """Take what was rotated since a snapshot of this home. Yields what it has renewed."""
     host, own = membership.read(config.home), stored_roster(config.home)
     roster = msgspec.convert(invitation["roster"], rosters.Roster)
-    if host is None or not host.is_ha or (own and own.is_newer_than(roster)):
+    if host is None or not host.is_ha:
         return
-    if invitation.get("password", host.password) != host.password:
+    is_ahead = own is not None and own.is_newer_than(roster)
+    password = _later_password(config, host.password, invitation, prefers_own=is_ahead)
+    retired_passwords.add(config.home, invitation.get("retired_passwords", ()))
+    if password != host.password:
         rotation.forget(config.home)
-        membership.write(config.home, replace(host, password=invitation["password"]))
+        membership.write(config.home, replace(host, password=password))
         yield "the cluster's password"
-    yield from _renew_keys(config, invitation)
+    if not is_ahead:
+        yield from _renew_keys(config, invitation)
+
+
+def has_retired_password(config: Config, invitation: dict[str, Any]) -> bool:
+    """Whether the inviting host has missed a rotation that this one knows of."""
+    return rotation.fingerprint(_password_in(invitation)) in retired_passwords.read(config.home)
+
+
+def _later_password(
+    config: Config, own: str, invitation: dict[str, Any], *, prefers_own: bool
+) -> str:
+    """`prefers_own` decides if neither is known to be retired, as after an earlier release."""
+    if has_retired_password(config, invitation):
+        return own
+    if rotation.fingerprint(own) in invitation.get("retired_passwords", ()):
+        return _password_in(invitation) or own
+    return own if prefers_own else str(invitation.get("password", own))
+
+
+def _password_in(invitation: dict[str, Any]) -> str:
+    return str(invitation.get("password") or invitation.get("unconfirmed_password", ""))
 
 
 def follow_address(config: Config, own: Greeting) -> None:

@@ -12,7 +12,7 @@ from objstore_core.base.config import Config
 from objstore_core.base.errors import ConfigurationError
 from objstore_site.discovery import addresses, channel
 from objstore_site.discovery.messages import Answer, Greeting, State
-from objstore_site.failover import founding
+from objstore_site.failover import founding, retired_passwords
 from objstore_site.failover.reports import View, read_view
 from objstore_site.failover.roster import Roster
 from objstore_site.failover.site import Site
@@ -70,10 +70,12 @@ def answer(config: Config, asking: Greeting) -> Answer:
     if delay := _delay(site, view, asking, known_as):
         return replace(found, delay=delay)
     invitation = joining.invitation_of(config, site.membership)
+    invitation["retired_passwords"] = sorted(retired_passwords.read(config.home))
     if asking.state is not State.MEMBER:
         log.info("Inviting the host at %s", asking.address)
-    elif not (view and view.primary):
-        invitation.pop("password", None)  # without a primary, nothing shows that ours is current
+    elif not (view and view.primary) and "password" in invitation:
+        # Without a primary, only the retired passwords can show that ours is the later one.
+        invitation["unconfirmed_password"] = invitation.pop("password")
     return replace(
         found,
         is_primary=view is not None and view.primary == site.name,

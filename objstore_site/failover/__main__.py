@@ -120,6 +120,8 @@ async def _serve(site: Site) -> None:
                 # By name: hosts that joined by token need nothing of what it loads.
                 responder = import_module("objstore_site.discovery.responder")
                 tasks.create_task(responder.serve(site.config))
+                greeter = import_module("objstore_site.discovery.greeter")
+                tasks.create_task(greeter.greet_absent_hosts(site.config))
             if not site.has_own_redis:
                 await agent.relay.listen(site.relay_socket)
                 tasks.create_task(agent.follow_redis())

@@ -17,7 +17,7 @@ import aiohttp
 import msgspec
 from msgspec.structs import replace
 
-from objstore_core.base import clock
+from objstore_core.base import clock, notices
 from objstore_core.base.errors import InvalidRequest
 from objstore_core.base.observability import metrics
 from objstore_site.embedded import startup_progress
@@ -30,6 +30,7 @@ from objstore_site.failover import (
     members,
     other_stores,
     overview,
+    retired_passwords,
     rotation,
     shared_config,
     succession,
@@ -143,6 +144,7 @@ class Agent:
             health=health,
             damage=mark.damage if mark else "",
             repair_advice=self._damage.repair.advice if self._damage.repair else "",
+            is_checking=state.is_primary and (self.site.home.run / notices.DAMAGE_FILE).exists(),
             is_verified=not mark and self._damage.verified_timeline == state.timeline > 0,
             is_cloning=self._recloner.is_cloning,
             can_write=self._write_test.can_write,
@@ -269,6 +271,11 @@ class Agent:
         found = self.site.rotation
         if found and found.stage is rotation.Stage.USE and not self._has_set_password:
             await set_password(self.site.postgres_sockets, found.new)
+            self._has_set_password = True
+        elif not found and self.roster.anchor and not self._has_set_password:
+            # An anchor that was rolled back has a database from before the rotation.
+            if retired_passwords.read(self.site.config.home):
+                await set_password(self.site.postgres_sockets, self.site.membership.password)
             self._has_set_password = True
 
     async def _look(self) -> Report | None:
@@ -452,6 +459,8 @@ class Agent:
             wants_stop_for_clone=self._recloner.wants_stop,
             is_cloning=self._recloner.is_cloning,
             is_primary_damaged=bool(primary and primary.damage),
+            is_primary_checking=bool(primary and primary.is_checking),
+            repair_advice=primary.repair_advice if primary else "",
             wants_rebuild=repair is not None and repair.action is Action.REBUILD,
             lists_only_itself=cluster.listed_hosts == cluster.listed_as != "",
             holds_patroni=succession.would_lose_commits(

@@ -88,6 +88,8 @@ class Report(msgspec.Struct, frozen=True, kw_only=True):
     # Only from the primary: how its damage is repaired, and whether it has passed its last check.
     repair_advice: str = ""
     is_verified: bool = False
+    # Only from the primary: whether a check of all its pages is due or running.
+    is_checking: bool = False
     # Whether its disk takes writes and has room, and whether it has not been slow lately either.
     can_write: bool = False
     is_steady: bool = False
@@ -111,6 +113,8 @@ class View(msgspec.Struct, frozen=True, kw_only=True):
     wants_stop_for_clone: bool = False
     is_cloning: bool = False
     is_primary_damaged: bool = False
+    is_primary_checking: bool = False
+    repair_advice: str = ""
     # Whether the runner should begin to rebuild this host's damaged primary.
     wants_rebuild: bool = False
     # Whether Patroni must not start yet, because it could promote an outdated copy.

@@ -18,6 +18,7 @@ import msgspec
 from objstore_core.base.errors import ConfigurationError, InvalidRequest
 from objstore_core.base.io.files import replace_durably
 from objstore_core.base.names import is_hex
+from objstore_site.failover import retired_passwords
 from objstore_site.home import membership
 from objstore_site.home.database_path import sync_directory
 from storage_nodes.node import invitations
@@ -104,12 +105,13 @@ def advance(home: Path, step: Step) -> None:
         _file(home).unlink()
         sync_directory(_file(home).parent)
         return
+    former = found.former if found else host.password
     if step.stage is Stage.USE:
+        retired_passwords.add(home, [fingerprint(former)])
         membership.write(home, replace(host, password=step.password))
     # They hold the former password.
     for folder in (home / "nodes").glob(f"*/{invitations.FOLDER}"):
         shutil.rmtree(folder, ignore_errors=True)
-    former = found.former if found else host.password
     write(home, Rotation(former=former, new=step.password, stage=step.stage))
 
 

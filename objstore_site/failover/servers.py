@@ -175,10 +175,9 @@ class ClusterServers:
         role = "a member" if self.site.own_entry(self._roster).is_member else "not yet a member"
         return f"PostgreSQL under Patroni, and Redis; this host is {role}"
 
-    def is_primary_damaged(self) -> bool:
-        """Whether the primary's agent has found damage, and is seeing to its repair."""
-        view = read_view(self.site.config.home)
-        return view is not None and view.is_primary_damaged
+    def view(self) -> View | None:
+        """The cluster as this host's agent sees it; None unless that is running."""
+        return read_view(self.site.config.home)
 
     def _is_shut_out(self, view: View) -> bool:
         """Whether another member's agent has long been listening, while this host hears nobody."""

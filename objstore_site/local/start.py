@@ -34,6 +34,8 @@ REPORT_EVERY_S = 10.0
 PREPARATIONS_IN_A_CLUSTER = 10
 # How long, and how often, the primary gets to confirm that an error is due to damage.
 CONFIRM_WITHIN_S, UNCONFIRMED_ERRORS = 90.0, 8
+# A check of all pages extends that time, but one that keeps failing must not do so for ever.
+CHECK_WITHIN_S = 3600.0
 # These replace or copy the data directory, so the child runs PostgreSQL itself meanwhile.
 _RECOVERIES = {Step.REBUILD, Step.REPLACE_DAMAGED, Step.REPLACE_LIVE_COPY, Step.MERGE}
 _ACTIVITIES = {Step.CHECK_PAGES: "checking", Step.CHECK_ROWS: "checking", Step.MIGRATE: "migrating"}
@@ -219,11 +221,24 @@ class Start:
         if self._unconfirmed_errors == UNCONFIRMED_ERRORS:
             raise Complaint(f"The database cannot be prepared: {error}")
         self._unconfirmed_errors += 1
-        self._terminal.step("database", f"may be damaged; waiting for its repair. {error}")
-        until = monotonic() + CONFIRM_WITHIN_S
-        while (is_confirmed := self._cluster.is_primary_damaged()) or monotonic() < until:
-            if is_confirmed:
+        self._terminal.step("database", f"may be damaged. {error}")
+        began, last, report_at = monotonic(), "", 0.0
+        until = began + CONFIRM_WITHIN_S
+        while True:
+            view, now = self._cluster.view(), monotonic()
+            if view and view.is_primary_damaged:
                 self._unconfirmed_errors = 0
+                awaited = f"its repair on {view.primary}. {view.repair_advice}".strip()
+            elif view and view.is_primary_checking and now < began + CHECK_WITHIN_S:
+                until = max(until, now + REPORT_EVERY_S)  # the result takes a moment to arrive
+                awaited = f"{view.primary} to finish checking its pages"
+            elif now < until:
+                awaited = "the primary to confirm the damage; otherwise this host tries again"
+            else:
+                return
+            if awaited != last or now > report_at:
+                last, report_at = awaited, now + REPORT_EVERY_S
+                self._terminal.step("database", f"waiting for {awaited}")
             self._supervisor.sleep(LOOK_EVERY_S)
             self._supervisor.restart_dead()
 

@@ -1,9 +1,11 @@
 """Real homes found, invite and join, without any server."""
 
+import asyncio
 import shlex
 import shutil
 from dataclasses import replace
 from types import SimpleNamespace
+from unittest.mock import AsyncMock, Mock
 
 import pytest
 from msgspec.structs import replace as with_fields
@@ -14,7 +16,7 @@ from objstore_core.base.errors import ConfigurationError
 from objstore_core.base.settings.sources import RawValue
 from objstore_site.discovery import own_home, responder
 from objstore_site.discovery.messages import State
-from objstore_site.failover import founding, roster
+from objstore_site.failover import agent, founding, roster, rotation
 from objstore_site.failover.site import Site
 from objstore_site.home import location, membership
 from objstore_site.home.directory import Home
@@ -236,3 +238,46 @@ def test_the_start_command_of_a_host_founds_no_other_store(hosts):
     assert refusal("another").reason is Reason.OTHER_CLUSTER
     hosts.wipe()
     assert refusal(cluster).reason is Reason.OTHER_CLUSTER
+
+
+def rotate(config, password):
+    for stage in rotation.Stage:
+        rotation.advance(config.home, rotation.Step(password=password, stage=stage))
+
+
+def start_second(hosts, is_roster_damaged):
+    if is_roster_damaged:
+        (hosts.second.home / "keys/members.json").write_text("noise")
+        hosts.join()
+    else:
+        list(own_home.catch_up(hosts.second, hosts.ask().invitation))
+    return Site.of(hosts.second)
+
+
+@pytest.mark.parametrize("is_roster_damaged", [False, True])
+def test_an_anchor_from_before_rotations_gives_its_database_the_last_password(
+    hosts, monkeypatch, is_roster_damaged
+):
+    hosts.view.primary, hosts.view.roster = "", with_fields(hosts.roster, anchor=hosts.name)
+    for config in (hosts.first, hosts.second):
+        roster.write(config.home, hosts.view.roster)
+    Home(hosts.second.home).database.mkdir(exist_ok=True)
+    (Home(hosts.second.home).database / "PG_VERSION").write_text("16")
+    rotate(hosts.first, "cd" * 24)
+    rotate(hosts.first, "ef" * 24)
+    monkeypatch.setattr(agent, "set_password", AsyncMock())
+
+    site = start_second(hosts, is_roster_damaged)
+    running = agent.Agent(site, site.profile, Mock())
+    for _ in range(2):
+        asyncio.run(running._finish_password_change())
+
+    agent.set_password.assert_awaited_once_with(site.postgres_sockets, "ef" * 24)
+
+
+@pytest.mark.parametrize("is_roster_damaged", [False, True])
+def test_a_retired_password_is_not_taken_even_from_the_primary(hosts, is_roster_damaged):
+    rotate(hosts.second, "cd" * 24)
+
+    assert start_second(hosts, is_roster_damaged).membership.password == "cd" * 24
+    assert own_home.has_retired_password(hosts.second, hosts.ask().invitation)

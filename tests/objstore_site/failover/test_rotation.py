@@ -9,7 +9,7 @@ from psycopg.conninfo import conninfo_to_dict
 
 from objstore_core.base.config import Config
 from objstore_core.base.errors import ConfigurationError, InvalidRequest
-from objstore_site.failover import certificates, rotation
+from objstore_site.failover import certificates, retired_passwords, rotation
 from objstore_site.failover.rotation import Stage, Step
 from objstore_site.failover.site import Site
 from objstore_site.hosts import joining
@@ -83,3 +83,13 @@ def test_a_store_without_high_availability_is_told_what_to_do(tmp_path):
         cluster_password.prepare(Site.of(config), print)
     with pytest.raises(InvalidRequest, match="DATABASE_URL"):
         cluster_password.prepare(None, print)
+
+
+def test_the_golden_retired_passwords_replace_a_damaged_file(config):
+    file, retired = config.home / "keys/retired-passwords.json", {rotation.fingerprint("ab" * 24)}
+    file.write_bytes(b"\xff noise")
+
+    retired_passwords.add(config.home, retired)
+
+    assert file.read_text() == (REPOSITORY / "tests/golden/retired-passwords-1.json").read_text()
+    assert retired_passwords.read(config.home) == retired
