@@ -146,6 +146,7 @@ class Agent:
             repair_advice=self._damage.repair.advice if self._damage.repair else "",
             is_checking=state.is_primary and (self.site.home.run / notices.DAMAGE_FILE).exists(),
             is_verified=not mark and self._damage.verified_timeline == state.timeline > 0,
+            verified_at=self._damage.verified_at,
             is_cloning=self._recloner.is_cloning,
             can_write=self._write_test.can_write,
             is_steady=self._write_test.is_steady,

@@ -28,7 +28,7 @@ def read(site: Site, epoch: int) -> Mark | None:
     try:
         mark = msgspec.json.decode((site.directory / _FILE).read_bytes(), type=Mark)
     except (OSError, msgspec.DecodeError):
-        return None  # the check after a promotion would find the damage again
+        return None  # the next check would find the damage again
     return mark if mark.epoch == epoch else None
 
 

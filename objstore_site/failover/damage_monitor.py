@@ -1,4 +1,4 @@
-"""The part of the agent that notices damage in this host's primary, and begins its repair."""
+"""The part of the agent that notices damage in this host's database, and begins its repair."""
 
 from __future__ import annotations
 
@@ -24,6 +24,7 @@ from objstore_site.failover.guards import Condition
 from objstore_site.failover.merge_trigger import Attempt, rebuild_subject
 from objstore_site.failover.reports import Report
 from objstore_site.failover.site import Site
+from objstore_site.failover.standby_scrub import StandbyScrub
 
 log = logging.getLogger("objstore_site.ha.guards")
 
@@ -36,8 +37,9 @@ class DamageMonitor:
     def __init__(self, site: Site) -> None:
         self._site, logs = site, site.home.logs
         self.repair: Repair | None = None
-        # The timeline on which this host's primary has passed its last check, or 0.
-        self.verified_timeline = 0
+        # The timeline on which this host's primary has passed its last check, or 0, and when.
+        self.verified_timeline, self.verified_at = 0, 0.0
+        self._standby = StandbyScrub(site)
         # Under Patroni, PostgreSQL writes to Patroni's log.
         self._suspicion = Suspicion(site.home, logs / "postgresql.log", logs / "patroni.log")
         self._page_check: asyncio.Task[str] | None = None
@@ -50,8 +52,9 @@ class DamageMonitor:
     ) -> None:
         """One round, which lasts as long as a switch if it makes one."""
         self._post_notice(primary)
-        self._suspicion.read_logs(is_checking=self._page_check is not None)
+        self._suspicion.read_logs(is_checking=bool(self._page_check) or self._standby.is_running)
         self._collect_page_check(own)
+        self._check_standby(own, primary)
         if primary is None or primary.profile.name != self._site.name:
             self.repair, self.verified_timeline, self._read_at = None, 0, 0.0
             mark = damage_mark.read(self._site, own.roster.epoch)
@@ -72,10 +75,19 @@ class DamageMonitor:
         elif own.damage:
             await self._repair(own, reports)
 
+    def _check_standby(self, own: Report, primary: Report | None) -> None:
+        if own.is_streaming and not self._standby.is_running and self._suspicion.take():
+            (self._site.home.run / notices.DAMAGE_FILE).unlink(missing_ok=True)
+            self._suspicion.back_off()
+            self._standby.request()
+        if damage := self._standby.poll(own, primary):
+            self._mark(own, damage)
+
     async def _follow_record(self, own: Report) -> None:
         site = self._site
         found = await database.last_check(site.postgres_sockets)
         self.verified_timeline = own.wal_timeline if found and not found.damage else 0
+        self.verified_at = found.began_at if found else 0.0
         if found is None:
             if own.wal_timeline > max(1, self._queued_timeline):
                 await database.queue_check(site.postgres_sockets)
@@ -135,4 +147,9 @@ class DamageMonitor:
         if primary is not None and primary.damage:
             problem = f"The database on {primary.profile.name} is damaged. {primary.damage}"
             notice = notices.Notice(problem, primary.repair_advice, is_critical=True)
+        elif self._standby.keeps_failing:
+            log_file = self._site.home.logs / "agent.log"
+            notice = notices.Notice(
+                f"The standby on {self._site.name} cannot be checked.", f"{log_file} says why."
+            )
         notices.post(self._site.home.path, notices.DAMAGE, notice)

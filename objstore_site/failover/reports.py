@@ -88,6 +88,7 @@ class Report(msgspec.Struct, frozen=True, kw_only=True):
     # Only from the primary: how its damage is repaired, and whether it has passed its last check.
     repair_advice: str = ""
     is_verified: bool = False
+    verified_at: float = 0.0
     # Only from the primary: whether a check of all its pages is due or running.
     is_checking: bool = False
     # Whether its disk takes writes and has room, and whether it has not been slow lately either.

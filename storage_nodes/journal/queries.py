@@ -284,8 +284,10 @@ def drop_strays(keep_days: int) -> int:
 class Snapshot:
     """All rows of all tables as of one moment, on a connection of its own."""
 
-    def __init__(self) -> None:
-        self.connection = conninfo.connect(config().database, "objstore journal", required=PATIENCE)
+    def __init__(self, connection: conninfo.Connection | None = None) -> None:
+        self.connection = connection or conninfo.connect(
+            config().database, "objstore journal", required=PATIENCE
+        )
         self.connection.isolation_level = psycopg.IsolationLevel.REPEATABLE_READ
         self.connection.read_only = True
         row = self.connection.execute(_ABOUT, [list(BY_NAME)]).fetchone()

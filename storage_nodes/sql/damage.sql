@@ -44,7 +44,7 @@ $$;
 CREATE OR REPLACE FUNCTION journal_baseline() RETURNS jsonb LANGUAGE sql AS $$
     SELECT CASE WHEN s.snapshot IS NOT NULL THEN to_jsonb(s)
                 ELSE (SELECT former_journal -> s.lineage::text FROM metadata_check) END
-      FROM journal_state s WHERE split_part(s.origin, '/', 1) = split_part(journal_origin(), '/', 1)
+      FROM journal_state s, pg_control_system() WHERE split_part(s.origin, '/', 1) = system_identifier::text
 $$;
 
 -- Whether the pages need no check before a snapshot: one has just passed, or a rebuild has just written them.

@@ -1,4 +1,4 @@
-"""A cluster replaces a damaged primary, and loses no object."""
+"""A cluster replaces a damaged primary or standby, and loses no object."""
 
 import psycopg
 import pytest
@@ -14,6 +14,7 @@ SMALL_CACHE = SETTINGS | {"OBJSTORE_DATABASE_SHARED_BUFFERS": "16MiB"}
 FILLER = """
 CREATE TABLE filler WITH (fillfactor = 10) AS SELECT repeat('x', 500) FROM generate_series(1, 3000)
 """
+PAGE_OF_VERSION = "SELECT (ctid::text::point)[0]::int FROM pg_class WHERE relname = 'version'"
 EVICT = "SELECT pg_prewarm('filler') FROM generate_series(1, 20)"
 
 
@@ -40,6 +41,39 @@ def test_a_zeroed_page_is_repaired_without_a_command(copies, rebuilds):
         assert primary.view.roster.epoch == epoch + rebuilds
         assert len(list(primary.home.glob("postgresql.2*"))) == rebuilds
         assert_serves_everything(cluster, primary)
+
+
+def test_a_damaged_standby_is_cloned_again_and_a_catalog_lost_everywhere_is_rebuilt():
+    with cluster_of_hosts(SMALL_CACHE) as cluster:
+        first = cluster.found()
+        damaged, intact = cluster.join(wait=False), cluster.join(wait=False)
+        assert cluster.settled() is first
+        fill(cluster)
+        epoch = first.view.roster.epoch
+        overwrite_page(damaged, "version", bytes(8192))
+
+        first.manage("cluster", "verify")
+
+        def log_of(host):
+            return (host.home / "logs/agent.log").read_text()
+
+        def have_passed():
+            since = log_of(damaged).partition("This standby is damaged")[2]
+            return all("standby has passed" in text for text in (since, log_of(intact)))
+
+        wait_for(have_passed, "a checked clone", within_s=200, tail=lambda: log_of(damaged))
+        assert cluster.settled() is first
+        assert "is damaged" not in log_of(intact)
+
+        def is_rebuilt():
+            return (view := first.view) and view.roster.epoch > epoch
+
+        [(page,)] = first.sql(PAGE_OF_VERSION)
+        for host in (damaged, intact, first):
+            overwrite_page(host, "pg_class", bytes(8192), page)
+        first.command("cluster", "verify")
+        wait_for(is_rebuilt, "a rebuild", within_s=400, tail=cluster.log_tail)
+        assert_serves_everything(cluster, cluster.settled())
 
 
 def test_without_a_standby_or_a_record_the_status_names_a_command_that_works():
@@ -75,13 +109,14 @@ def fill(cluster):
     wait_for(lambda: not first.sql(behind, end), "the standbys")
 
 
-def overwrite_page(host, table, content):
+def overwrite_page(host, table, content, page=0):
     home = Home(host.home)
     sockets = str(home.sockets() / "postgresql")
     with psycopg.connect(host=sockets, user="objstore", autocommit=True) as connection:
         [(path,)] = connection.execute("SELECT pg_relation_filepath(%s)", [table])
         connection.execute(EVICT)  # writes the page if it is dirty
         with (home.database / path).open("r+b") as file:
+            file.seek(page * 8192)
             file.write(content)
         connection.execute(EVICT)
 

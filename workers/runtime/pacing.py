@@ -54,7 +54,7 @@ class RateLimit:
 class DutyCycle:
     """Limits work that cannot resume to a share of the time, after its first seconds."""
 
-    def __init__(self, share: float, context: Context) -> None:
+    def __init__(self, share: float, context: Context | None = None) -> None:
         self._rest_per_s, self._context = 1 / share - 1, context
         self._began = self._rested = time.monotonic()
 
@@ -73,6 +73,7 @@ class DutyCycle:
 
     def check(self) -> None:
         """Raise if the work must end."""
-        self._context.check()
+        if self._context:
+            self._context.check()
         if stopping.is_requested():
             raise NotYet("the worker is stopping", after_s=2.0)

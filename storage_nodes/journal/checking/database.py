@@ -138,8 +138,8 @@ def report_repairs(writer: Connection, repairs: Sequence[str]) -> None:
 class CheckedSnapshot:
     """All journaled rows as of one moment, compared with the journal while they are read."""
 
-    def __init__(self, source: Source, pace: Pace) -> None:
-        self._snapshot = queries.Snapshot()
+    def __init__(self, source: Source, pace: Pace, connection: Connection | None = None) -> None:
+        self._snapshot = queries.Snapshot(connection)
         self._scratch = ScratchMap(config().home / "tmp")
         self._outer_pace, self._used_at = pace, time.monotonic()
         self._comparison: Comparison | None = None

@@ -54,6 +54,7 @@ SELECT c.oid, c.oid::regclass::text, coalesce(pg_partition_root(c.oid), c.oid)::
               WHERE indrelid = c.oid AND indisvalid AND i.relam = 2742)
   FROM pg_class c
  WHERE c.relkind IN ('r', 't', 'S') AND c.relpersistence <> 't'
+   AND NOT (c.relpersistence = 'u' AND pg_is_in_recovery())
    AND (%s OR c.relnamespace = current_schema()::regnamespace AND pg_has_role(c.relowner, 'USAGE'))
  ORDER BY c.oid
 """
@@ -74,12 +75,14 @@ SELECT id FROM unnest(%s::oid[]) id WHERE NOT EXISTS (
 _UNUSED_PER_STEP = 25
 _PAGE_COUNT = "SELECT pg_relation_size(%s::text::regclass) / current_setting('block_size')::int"
 _HEADERS = f"""
-SELECT string_agg(substr(pg_temp.get_raw_page(%s, n), 1, {_HEADER.size}), '' ORDER BY n),
-       pg_current_wal_insert_lsn() - '0/0'
+SELECT string_agg(substr({{prefix}}get_raw_page(%s, n), 1, {_HEADER.size}), '' ORDER BY n),
+       CASE WHEN pg_is_in_recovery()
+            THEN greatest(pg_last_wal_receive_lsn(), pg_last_wal_replay_lsn())
+            ELSE pg_current_wal_insert_lsn() END - '0/0'
   FROM generate_series(%s::bigint, %s::bigint - 1) n
 """
 _READ_MAPS = """
-SELECT count(pg_temp.get_raw_page(%s, fork, n)) FROM unnest('{fsm,vm}'::text[]) fork,
+SELECT count({prefix}get_raw_page(%s, fork, n)) FROM unnest(ARRAY['fsm', 'vm']) fork,
     generate_series(0, pg_relation_size(%s::oid, fork) / current_setting('block_size')::int - 1) n
 """
 # The last row that these index pages point to in each table page. Pivot entries are left out.
@@ -89,7 +92,7 @@ SELECT place[0]::bigint, max(place[1])::integer FROM (
       FROM (VALUES (%s::bigint, %s::bigint, %s::text)) step (start, stop, name),
            generate_series(start, least(stop, pg_relation_size(name::regclass)
                                               / current_setting('block_size')::int) - 1) n,
-           pg_temp.bt_page_items(pg_temp.get_raw_page(name, n)) item
+           {prefix}bt_page_items({prefix}get_raw_page(name, n)) item
      WHERE item.tids IS NOT NULL OR item.htid = item.ctid) places
  GROUP BY 1
 """
@@ -116,13 +119,16 @@ def verify(
     repair: bool = True,
     max_table_bytes: int | None = None,
     pace: Callable[[], None] = lambda: None,
+    tools: extensions.Tools | None = None,
 ) -> list[str]:
     """Returns the repairs that it made, and raises `DatabaseDamaged` if those do not suffice.
 
     The connection's transaction, if any, is committed. Larger tables than the limit are skipped.
+    A standby needs the `tools` that its primary has shared.
     """
     with _autocommit(connection):
-        checker = _Checker(connection, repair, pace)
+        tools = tools or _confirmed(extensions.load, connection)
+        checker = _Checker(connection, tools, repair, pace)
         for table in checker.without_unused(_confirmed(checker.tables)):
             if max_table_bytes is None or table.size_bytes <= max_table_bytes:
                 checker.check(table)
@@ -159,9 +165,15 @@ def _confirmed(check: Callable[..., Result], *arguments: Any) -> Result:
 
 
 class _Checker:
-    def __init__(self, connection: Connection, repair: bool, pace: Callable[[], None]) -> None:
+    def __init__(
+        self,
+        connection: Connection,
+        tools: extensions.Tools,
+        repair: bool,
+        pace: Callable[[], None],
+    ) -> None:
         self._connection, self._may_repair, self._pace = connection, repair, pace
-        self._tools = _confirmed(extensions.load, connection)
+        self._tools = tools
         self.repairs: list[str] = []
 
     def tables(self) -> list[_Table]:
@@ -238,14 +250,14 @@ class _Checker:
         return slots
 
     def _slots(self, relation: str, first: int, end: int) -> Iterator[int]:
-        [(headers, wal_end)] = self._run(_HEADERS, relation, first, end)
+        [(headers, wal_end)] = self._inspect(_HEADERS, relation, first, end)
         for high, low, pointers_end in _HEADER.iter_unpack(headers):
             if high << 32 | low > wal_end:
                 raise DatabaseDamaged(f"A page of {relation} is newer than the write-ahead log.")
             yield (pointers_end - _HEADER_BYTES) // _POINTER_BYTES  # negative for a zeroed page
 
     def _require_rows(self, table: _Table, slots: array[int], step: tuple[int, int, str]) -> None:
-        for page, slot in self._run(_TARGETS, *step):
+        for page, slot in self._inspect(_TARGETS, *step):
             if page < len(slots) and slot <= slots[page]:
                 continue
             # The row may have been written since the table was read.
@@ -291,8 +303,8 @@ class _Checker:
     def _check_maps(self, table: _Table) -> None:
         """A bad visibility map lets scans return deleted rows, and any bad map fails backups."""
         with suppress(psycopg.errors.DataCorrupted):
-            self._run(_READ_MAPS, table.name, table.oid)
-            if not self._run("SELECT pg_temp.pg_check_visible(%s::oid) LIMIT 1", table.oid):
+            self._inspect(_READ_MAPS, table.name, table.oid)
+            if not self._inspect("SELECT {prefix}pg_check_visible(%s::oid) LIMIT 1", table.oid):
                 return
         if self._may_repair:
             self._run(f"VACUUM (DISABLE_PAGE_SKIPPING, SKIP_LOCKED) {table.name}")
@@ -305,6 +317,9 @@ class _Checker:
     def _exists(self, relation: str) -> bool:
         query = "SELECT 1 FROM pg_class WHERE oid::regclass::text = %s"
         return bool(_confirmed(self._run, query, relation))
+
+    def _inspect(self, template: str, *parameters: object) -> list[tuple[Any, ...]]:
+        return self._run(template.format(prefix=self._tools.prefix), *parameters)
 
     def _run(self, statement: str, *parameters: object) -> list[tuple[Any, ...]]:
         self._pace()

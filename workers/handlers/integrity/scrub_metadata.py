@@ -2,15 +2,16 @@
 
 from __future__ import annotations
 
-from collections.abc import Iterator
+from collections.abc import Callable, Iterator
 from typing import Any
 
+from objstore_core.base.db.conninfo import Connection
 from objstore_core.base.db.damage import DatabaseDamaged
 from objstore_core.django_helpers import statements
 from objstore_core.jobs.catalogue import JOURNAL, SCRUB_METADATA
 from objstore_core.jobs.enqueue import enqueue
 from objstore_core.jobs.step import GiveUp, NotYet, Step
-from storage_nodes.journal.checking import copies, database
+from storage_nodes.journal.checking import copies, database, standby
 from storage_nodes.journal.checking.findings import JournalUnreachable
 from storage_nodes.journal.checking.sources import Nodes
 from workers.helpers.storage import storage
@@ -56,3 +57,11 @@ def scrub(pace: database.Pace = lambda: None, *, repair: bool = True) -> databas
         enqueue(JOURNAL, "tend")  # replaces the copies that are missing
     outcome.repairs += renewed
     return outcome
+
+
+def scrub_standby(connect: Callable[[], Connection]) -> None:
+    """The same checks on a standby, without repairs. Raises `DatabaseDamaged`."""
+    with database.connect() as primary:
+        # This limits how long a frozen host holds vacuum.
+        primary.execute("SET idle_in_transaction_session_timeout = '1h'")
+        standby.check(primary, connect, Nodes(storage().stores), DutyCycle(SHARE_OF_TIME))
