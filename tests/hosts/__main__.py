@@ -137,12 +137,12 @@ def _keep_logs(cluster, directory):
             shutil.copytree(host.home / "logs", directory / host.name, dirs_exist_ok=True)
 
 
-def _play_on_one_cluster(rounds, seed, logs):
+def _play_on_one_cluster(rounds, options, logs):
     """Removes each round that passes from the list."""
     with tempfile.TemporaryDirectory(prefix="hosts-") as work:
         Path(work).chmod(0o755)
-        with closing(Cluster(Path(work))) as cluster:
-            run = Run(cluster, seed)
+        with closing(Cluster(Path(work), not options.home_on_drive)) as cluster:
+            run = Run(cluster, options.seed)
             try:
                 run.found()
                 while rounds:
@@ -164,13 +164,14 @@ def main():
     parser.add_argument("--round", nargs="+", choices=ROUNDS, metavar="FAULT:ROLE")
     parser.add_argument("--slice", type=parse_slice, default="1/1", help="K/N of the rounds")
     parser.add_argument("--seed", type=int, default=0, help="chooses the order, hosts and files")
+    parser.add_argument("--home-on-drive", action="store_true", help="as without OBJSTORE_HOME")
     parser.add_argument("--logs", type=Path, default=Path("build/hosts"))
     options = parser.parse_args()
     rounds = options.round or random.Random(options.seed).sample(ROUNDS, len(ROUNDS))
     left, failures = rounds[options.slice], 0
     while left:
         try:
-            _play_on_one_cluster(left, options.seed, options.logs / str(failures))
+            _play_on_one_cluster(left, options, options.logs / str(failures))
         except Exception:
             traceback.print_exc()
             left, failures = left[1:], failures + 1

@@ -74,7 +74,7 @@ def _read_only(index, run, host):
 @contextmanager
 def _damaged(pattern, run, host):
     host.kill()
-    files = host.home.glob(pattern) if pattern else host.drives[0].path.rglob("*")
+    files = host.home.glob(pattern) if pattern else host.disks[1].path.rglob("*")
     file = run.chance.choice(sorted(one for one in files if one.is_file() and one.stat().st_size))
     fault = run.chance.choice(("noise", "zeros", "truncation", "removal"))
     print(f"  {fault} of {file.name}", flush=True)

@@ -81,19 +81,21 @@ class Disk:
 
 
 class Host:
-    """It is only ever started with the same command."""
+    """It is only ever started with the same command. The first of its `disks` has the home."""
 
-    def __init__(self, root, name, ip, urls):
+    def __init__(self, root, name, ip, urls, has_system_disk):
         self.name, self.ip, self.log = name, ip, root / f"{name}.log"
-        self.system, *self.drives = (Disk(root / name / one) for one in ("system", "d1", "d2"))
-        self.disks, self.home = [self.system, *self.drives], self.system.path / "home"
+        names = ("system", "d1", "d2") if has_system_disk else ("d1", "d2")
+        self.disks = [Disk(root / name / one) for one in names]
+        self.home = self.disks[0].path / "objstore-home"
         self._words = ["server", f"--address={name}:9000", f"--console-address={name}:9001", *urls]
         self._process = None
         self._environment = {
             "PATH": os.environ["PATH"],
             "MINIO_ROOT_USER": USER,
             "MINIO_ROOT_PASSWORD": PASSWORD,
-            "OBJSTORE_HOME": str(self.home),
+            "CAMPAIGN_HOST": str(self.home),
+            **({"OBJSTORE_HOME": str(self.home)} if has_system_disk else {}),
             "OBJSTORE_METRICS_HOST": name,
             "OBJSTORE_NODES_DESCRIPTORS": "false",  # separate machines could pass none
         }
@@ -119,7 +121,7 @@ class Host:
         for process in psutil.process_iter():
             with suppress(psutil.Error):
                 is_inside = Path(process.cwd()).is_relative_to(self.home)
-                if is_inside or process.environ().get("OBJSTORE_HOME") == str(self.home):
+                if is_inside or str(self.home) in process.environ().values():
                     found |= {process, *process.children(recursive=True)}
         return found
 
@@ -142,7 +144,7 @@ class Host:
 
     def ask(self, *words):
         """A command's JSON, or else its error."""
-        command = [sys.executable, "manage.py", *words, "--json"]
+        command = [sys.executable, "manage.py", *words, "--json", f"--home={self.home}"]
         done = subprocess.run(
             command, env=self._environment, capture_output=True, text=True, timeout=300, check=False
         )
@@ -150,10 +152,12 @@ class Host:
 
 
 class Cluster:
-    def __init__(self, root):
+    def __init__(self, root, has_system_disk=True):
         names, self._names_file = ("h1", "h2", "h3"), root / "hosts"
         urls = [f"http://{name}{root}/{name}/d{{1...2}}" for name in names]
-        self.hosts = [Host(root, name, f"127.0.2.{name[1]}", urls) for name in names]
+        self.hosts = [
+            Host(root, name, f"127.0.2.{name[1]}", urls, has_system_disk) for name in names
+        ]
         self.publish_names()
         shell("mount", "--bind", self._names_file, "/etc/hosts")
         shell("ip", "link", "set", "lo", "up")

@@ -78,6 +78,8 @@ def host_parts() -> Iterator[Part]:
     for number in (1, 2, 3):
         command = ["make", "host-campaign", f"ARGS=--slice {number}/3"]
         yield Part(f"hosts-{number}", command, runs_pytest=False)
+    command = ["make", "host-campaign", "ARGS=--home-on-drive --seed 1 --slice 1/3"]
+    yield Part("hosts-4", command, runs_pytest=False)
 
 
 def pytest_parts() -> list[Part]:
