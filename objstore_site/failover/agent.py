@@ -44,7 +44,7 @@ from objstore_site.failover.database import (
     end_remote_sessions,
     set_password,
 )
-from objstore_site.failover.disk_faults import DiskFaults, end_stuck_clients
+from objstore_site.failover.disk_faults import DiskFaults
 from objstore_site.failover.etcd import Entry, Etcd, EtcdError
 from objstore_site.failover.fencing import Fence
 from objstore_site.failover.peers import Peers
@@ -52,9 +52,10 @@ from objstore_site.failover.positions import PositionTracker
 from objstore_site.failover.probes import Prober
 from objstore_site.failover.recloning import Observation, Recloner
 from objstore_site.failover.relay import RedisRelay
-from objstore_site.failover.reports import Report, View, disk_faults_of, health_of, view_file
+from objstore_site.failover.reports import Report, View, health_of, view_file
 from objstore_site.failover.roster import Host, Profile, Roster
 from objstore_site.failover.site import Site, replace_quickly
+from objstore_site.failover.stuck_clients import StuckClients
 from objstore_site.failover.watchdog_link import WatchdogLink
 from objstore_site.failover.witness import Witness
 from objstore_site.failover.write_test import WriteTest
@@ -83,6 +84,7 @@ class Agent:
         self._recloner = Recloner(site, self._etcd)
         self._damage = DamageMonitor(site)
         self._write_test, self.disk_faults = WriteTest(site), DiskFaults()
+        self._stuck_clients = StuckClients(site.config.home)
         self._prober, self._witness = Prober(profile.name, session), Witness(site)
         self._recovery: startup_progress.Progress | None = None
         self._state = DatabaseState()
@@ -300,12 +302,7 @@ class Agent:
         return primary
 
     async def _act(self, primary: Report | None) -> None:
-        name, faults = primary.profile.name if primary else "", health_of(self._reports())
-        hung = self.roster.find(
-            self.disk_faults.take_hung_predecessor(name, disk_faults_of(faults))
-        )
-        if hung is not None:
-            await asyncio.to_thread(end_stuck_clients, self.site.config.home, hung.address)
+        await self._stuck_clients.check(primary.profile if primary else None)
         if self.roster.is_ha and self.host.is_member:
             if self._dead_leader and self._keys and etcd.LEADER in self._keys:
                 leader = self._keys[etcd.LEADER]
