@@ -19,6 +19,24 @@ SELECT sample.xid::text
  WHERE CASE WHEN sample.xmin = sample.xid::xid THEN pg_xact_status(sample.xid) = 'aborted' END
  LIMIT 1
 """
+# The last 2,000 transactions that have ended here, and at least four in each earlier sector.
+_ROLLED_BACK = """
+SELECT ARRAY(
+    SELECT n FROM (SELECT generate_series(newest, greatest(oldest, newest - 2000), -1)
+                   UNION SELECT generate_series(newest, oldest, -509)) sample (n)
+     WHERE pg_xact_status(n::text::xid8) = 'aborted')
+  FROM (SELECT pg_snapshot_xmin(pg_current_snapshot())::text::bigint - 1) ended (newest),
+       LATERAL (SELECT greatest(3, newest - age(datfrozenxid)) FROM pg_database
+                 WHERE datname = current_database()) frozen (oldest)
+"""
+FIRST_COMMITTED = """
+SELECT n FROM unnest(%s::bigint[]) n WHERE pg_xact_status(n::text::xid8) = 'committed' LIMIT 1
+"""
+
+
+def sample_rolled_back(standby: Connection) -> list[int]:
+    """For the primary to confirm. A standby's rows do not remember that they were read."""
+    return [xid for (xids,) in standby.execute(_ROLLED_BACK) for xid in xids]
 
 
 def verify(connection: Connection) -> None:

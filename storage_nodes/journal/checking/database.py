@@ -25,7 +25,7 @@ log = logging.getLogger(__name__)
 Pace = Callable[[], None]
 
 _LOOK_EVERY_S = 5.0
-_IS_IN_THE_WAY = """
+IS_IN_THE_WAY = """
 SELECT FROM pg_locks WHERE locktype = 'advisory' AND objid = x'0B7EC7'::integer
    AND pg_backend_pid() = ANY (pg_blocking_pids(pid))
 """
@@ -189,7 +189,7 @@ class CheckedSnapshot:
         if time.monotonic() > self._used_at + _LOOK_EVERY_S:
             self._used_at = time.monotonic()
             # This also keeps the transaction from timing out.
-            if self.view.execute(_IS_IN_THE_WAY).rowcount:
+            if self.view.execute(IS_IN_THE_WAY).rowcount:
                 raise NotYet("giving way to a migration", after_s=60.0)
 
 

@@ -14,7 +14,7 @@ import psycopg
 
 from objstore_core.base.db.conninfo import Connection
 from objstore_core.base.db.damage import DatabaseDamaged, is_suspicious
-from storage_nodes.journal.checking import derived, extensions, pages
+from storage_nodes.journal.checking import commit_log, database, derived, extensions, pages
 from storage_nodes.journal.checking.database import CheckedSnapshot, Pace
 from storage_nodes.journal.checking.findings import JournalUnreachable
 from storage_nodes.journal.checking.sources import Source
@@ -26,7 +26,11 @@ _HAS_REPLAYED = "SELECT WHERE pg_is_in_recovery() AND pg_last_wal_replay_lsn() >
 
 
 class StandbyBehind(Exception):
-    """The server does not follow the primary closely enough to be checked."""
+    """The server is behind, or the primary's state does not allow a check."""
+
+
+class _ComparisonFailed(DatabaseDamaged):
+    """A finding that does not come from the pages, so it may hold for every copy."""
 
 
 def check(
@@ -44,7 +48,22 @@ def check(
     with suppress(DatabaseDamaged):
         return _check_once(primary, connect, tools, source, pace)
     time.sleep(_CONFIRM_AFTER_S)
-    return _check_once(primary, connect, tools, source, pace)
+    try:
+        return _check_once(primary, connect, tools, source, pace)
+    except DatabaseDamaged as damage:
+        with suppress(psycopg.Error):  # a clone would inherit any damage of the primary
+            primary.execute("SELECT metadata_suspect()")
+        if source is not None and isinstance(damage, _ComparisonFailed):
+            _require_primary_passes(source, pace)
+        raise
+
+
+def _require_primary_passes(source: Source, pace: Pace) -> None:
+    """A replicated difference, or another release's schema, would condemn all standbys at once."""
+    try:
+        _compare(database.connect(), source, pace)
+    except _ComparisonFailed as failure:
+        raise StandbyBehind(f"The primary fails the comparison too. {failure}") from failure
 
 
 def _check_once(
@@ -56,6 +75,9 @@ def _check_once(
 ) -> None:
     with _as_damage(), connect() as standby, closing(_Horizon(primary, standby, pace)) as horizon:
         pages.verify(standby, repair=False, pace=horizon.advance, tools=tools)
+        rolled_back = commit_log.sample_rolled_back(standby)
+        if lost := _on_primary(primary, commit_log.FIRST_COMMITTED, rolled_back).fetchone():
+            raise DatabaseDamaged(f"The commit log has lost transaction {lost[0]}.")
         if source is not None:
             _compare(connect(), source, horizon.keep)
 
@@ -71,14 +93,28 @@ def _as_damage() -> Iterator[None]:
         raise
 
 
-def _compare(standby: Connection, source: Source, pace: Pace) -> None:
-    standby.autocommit = False
-    with closing(standby), closing(CheckedSnapshot(source, pace, standby)) as snapshot:
-        if isinstance(snapshot.journal_problem, JournalUnreachable):
-            raise snapshot.journal_problem
-        for _ in snapshot.rows():
-            pass
-        derived.require_unjournaled(snapshot.view)
+def _compare(server: Connection, source: Source, pace: Pace) -> None:
+    server.autocommit = False
+    try:
+        with (
+            _as_damage(),
+            closing(server),
+            closing(CheckedSnapshot(source, pace, server)) as snapshot,
+        ):
+            if isinstance(snapshot.journal_problem, JournalUnreachable):
+                raise snapshot.journal_problem
+            for _ in snapshot.rows():
+                pass
+            derived.require_unjournaled(snapshot.view)
+    except DatabaseDamaged as damage:
+        raise _ComparisonFailed(str(damage)) from damage
+
+
+def _on_primary(primary: Connection, statement: str, *parameters: object) -> psycopg.Cursor:
+    try:
+        return primary.execute(statement, parameters or None)
+    except psycopg.Error as error:  # which says nothing about the standby's files
+        raise StandbyBehind(f"The primary does not answer: {error}") from error
 
 
 class _Horizon:
@@ -97,8 +133,8 @@ class _Horizon:
         if not self._is_due():
             return
         self.close()
-        self._on_primary("BEGIN ISOLATION LEVEL REPEATABLE READ READ ONLY")
-        position = self._on_primary("SELECT pg_current_wal_flush_lsn()::text").fetchone()
+        _on_primary(self._primary, "BEGIN ISOLATION LEVEL REPEATABLE READ READ ONLY")
+        position = _on_primary(self._primary, "SELECT pg_current_wal_flush_lsn()::text").fetchone()
         deadline = time.monotonic() + _REPLAY_WITHIN_S
         while not self._standby.execute(_HAS_REPLAYED, position).rowcount:
             if time.monotonic() > deadline:
@@ -107,8 +143,8 @@ class _Horizon:
 
     def keep(self) -> None:
         """Within a transaction on the standby. It keeps the snapshot from timing out."""
-        if self._is_due():
-            self._on_primary("SELECT")
+        if self._is_due() and _on_primary(self._primary, database.IS_IN_THE_WAY).rowcount:
+            raise StandbyBehind("The check gives way to a migration.")
 
     def close(self) -> None:
         with suppress(psycopg.Error):
@@ -120,9 +156,3 @@ class _Horizon:
             return False
         self._due_at = time.monotonic() + _RENEW_EVERY_S
         return True
-
-    def _on_primary(self, statement: str) -> psycopg.Cursor:
-        try:
-            return self._primary.execute(statement)
-        except psycopg.Error as error:  # which says nothing about the standby's files
-            raise StandbyBehind(f"The primary does not answer: {error}") from error

@@ -3,6 +3,7 @@
 import signal
 import subprocess
 import tempfile
+from concurrent.futures import ThreadPoolExecutor
 from contextlib import suppress
 from functools import partial
 from pathlib import Path
@@ -16,6 +17,7 @@ from objstore_site.embedded import programs
 from objstore_site.embedded.postgres import EmbeddedPostgres
 from storage_nodes.journal.checking import standby
 from tests.storage_nodes.journal.test_pages import FAULTS
+from tests.support.local_store import wait_for
 
 SETTINGS = {
     "fsync": "off",
@@ -110,3 +112,44 @@ def test_a_server_that_does_not_follow_is_not_called_damaged(servers, monkeypatc
 
     with pytest.raises(standby.StandbyBehind):
         check(servers[0], servers[0])
+
+
+def test_a_check_gives_way_to_a_migration_that_waits_for_its_snapshot(servers, monkeypatch):
+    monkeypatch.setattr(standby, "_RENEW_EVERY_S", 0)
+    monkeypatch.setattr(standby.pages, "verify", lambda *_, pace, **__: pace())
+
+    with connect(servers[0]) as migration, ThreadPoolExecutor() as pool:
+        migration.execute("SELECT pg_advisory_lock(x'0B7EC7'::integer)")
+
+        def compare(connection, _source, pace):
+            connection.close()
+            pool.submit(migration.execute, "CREATE INDEX CONCURRENTLY ON busy (id)")
+            wait_for(pace, "the end of the check", within_s=10)
+
+        monkeypatch.setattr(standby, "_compare", compare)
+        with (
+            connect(servers[0]) as primary,
+            pytest.raises(standby.StandbyBehind, match="migration"),
+        ):
+            standby.check(primary, partial(connect, servers[1]), object(), lambda: None)
+
+
+def test_a_zeroed_commit_log_is_found_although_no_row_contradicts_it(servers, monkeypatch):
+    monkeypatch.setattr(standby, "_CONFIRM_AFTER_S", 0)
+    primary, server = servers
+    with connect(primary) as writer:
+        insert = "INSERT INTO busy VALUES (0) RETURNING xmin::text::int"
+        xids = [writer.execute(insert).fetchone()[0] for _ in range(40)]
+        writer.execute("CHECKPOINT")
+    check(primary, server)
+    server.stop()
+    intact = (file := server.data / "pg_xact/0000").read_bytes()
+    file.write_bytes(intact[: xids[4] // 4].ljust(len(intact), b"\0"))
+    try:
+        server.start()
+        with pytest.raises(DatabaseDamaged, match="commit log"):
+            check(primary, server)
+    finally:
+        server.stop()
+        file.write_bytes(intact)
+        server.start()
