@@ -255,9 +255,12 @@ class ClusterServers:
 
     def _refuse_if_removed(self) -> None:
         if self._roster.has_removed(self.site.name):
+            remedy = "run `objstore cluster join`"
+            if self.site.config.cluster.listed_as:
+                remedy = f"start it with `--rejoin {self.site.name}`"
             raise Complaint(
                 f"This host, {self.site.name}, was removed from its cluster. To use it again,"
-                " empty its home and its drives, and run `objstore cluster join`."
+                f" empty its home and its drives, and {remedy}."
             )
 
     def _refuse_taken_ports(self) -> None:

@@ -9,8 +9,8 @@ from objstore_site.failover.reports import IS_FULL
 from storage_nodes.cluster.members import Database, HostState, Members, Problem
 
 _REJOIN = (
-    "Take it out of the load balancer, and copy what it has received. Then empty it, and run"
-    " `objstore cluster join` there."
+    "Take it out of the load balancer, and copy what it has received. Then empty it, and start it"
+    " with the cluster's list of hosts, or run `objstore cluster join` there."
 )
 
 

@@ -193,8 +193,8 @@ def _what_a_removed_host_knows(site: Site | None, *, is_rotated: bool) -> str:
     if config().home.joinpath(record.FILE).exists():  # `objstore server` has made this home
         keys += (
             " If the hosts are listed in their command, its secret lets the host in again. To shut"
-            " it out, first restart all others with a new secret, and only then rotate the"
-            " password and the keys."
+            " it out, first restart all others with a new secret and root password, and only"
+            " then rotate the cluster's password and the keys."
         )
     if is_rotated:
         return f"The cluster's password is rotated. The host still knows {keys}"

@@ -96,8 +96,12 @@ def _findings(problems: Iterable[Problem]) -> Iterator[Finding]:
 
 
 def _unsaid(found: Members, said: str) -> list[str]:
-    lines = (one.fix if one.text in said else f"{one.text} {one.fix}" for one in found.problems())
-    return list(dict.fromkeys(lines))
+    lines: list[str] = []
+    for one in found.problems():
+        line = one.fix if one.text in said else f"{one.text} {one.fix}"
+        if not any(earlier.endswith(line) for earlier in lines):
+            lines.append(line)
+    return lines
 
 
 def _row(host: HostState) -> dict[str, object]:

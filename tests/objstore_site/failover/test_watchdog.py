@@ -19,6 +19,7 @@ from objstore_site.failover import other_stores, overview, site, watchdog, write
 from objstore_site.failover.database import DatabaseState
 from objstore_site.failover.reports import FAILS, HANGS, IS_FULL, Health, Report
 from objstore_site.failover.roster import Host, Profile, Role, Roster
+from objstore_site.hosts import service
 
 HOSTS = tuple(Host(profile=Profile(name=one, address=one), role=Role.VOTER) for one in "abc")
 ROSTER = Roster(is_ha=True, anchor="", hosts=HOSTS)
@@ -127,6 +128,8 @@ def test_status_gives_the_cause_and_does_not_advise_a_start(health, text):
 
     assert any(text in one.text for one in members.problems())
     assert not any("Start it" in one.fix for one in members.problems())
+    advice = "\n".join(service._unsaid(members, members.host_loss()[1]))
+    assert advice.count(next(members.problems()).fix) == 1
 
 
 @pytest.mark.parametrize(("store", "found"), [("ours", ()), ("", ()), ("theirs", ("a",))])
