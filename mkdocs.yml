@@ -91,6 +91,8 @@ nav:
       - audit.md
       - Report a vulnerability: repository/SECURITY.md
   - Operate:
+      - how-to/notifications.md
+      - problems.md
       - monitoring.md
       - how-to/drives.md
       - how-to/default-policy.md
@@ -133,6 +135,7 @@ nav:
           - formats/audit.md
           - formats/remote-tier.md
           - formats/owner.md
+          - formats/notifications.md
           - formats/swift.md
           - formats/iceberg.md
           - formats/node-protocol.md

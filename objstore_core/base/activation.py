@@ -17,7 +17,7 @@ _CHECK_EVERY_S = 1.0
 _DRAIN_POLL_S = 0.1
 
 # Empty unless the runner passed some: a server's listening sockets, a worker's wake-up socket,
-# or the dispatcher's ends of those.
+# or the dispatcher's ends of those, followed by the socket for its lines about problems.
 sockets: list[socket.socket] = []
 
 

@@ -16,6 +16,10 @@ START, RECOVERY, KEYS, COPY = "start", "recovery", "keys", "copy"
 DAMAGE = "damage"
 # For which other hosts a start waits.
 WAITING = "waiting"
+# Which processes keep dying, and which addresses take no messages.
+CRASHES, DELIVERY = "crashes", "delivery"
+# In the home: the saved addresses, for times without a database. It is empty if there are none.
+ADDRESSES_FILE = "notification-addresses.json"
 # In `run`. It tells the runner that this host refuses requests because its database is outdated.
 OUTDATED_FILE = "outdated"
 # In `run`. It tells the runner that a check has found damage in the database.
@@ -61,7 +65,7 @@ def signal_damage(home: Path) -> None:
 def read(home: Path) -> dict[str, Notice]:
     """The current notices by topic."""
     found = {}
-    for topic in (START, WAITING, RECOVERY, DAMAGE, KEYS, COPY):
+    for topic in (START, WAITING, RECOVERY, DAMAGE, KEYS, COPY, CRASHES, DELIVERY):
         with suppress(OSError, ValueError, TypeError):
             found[topic] = Notice(**json.loads((home / "run" / f"{topic}.notice").read_bytes()))
     return found

@@ -46,3 +46,5 @@ TABLE_LOCATIONS = Interface("TABLE_LOCATIONS", "objects.services.table_guard")
 COMMAND_RUNNER = Interface("COMMAND_RUNNER", "objstore_core.django_helpers.commands")
 # Returns the names of the places that keep an owner record, and the errors of unreadable systems.
 OUTSIDE_PLACES = Interface("OUTSIDE_PLACES", "objstore_core.jobs.instance")
+# Returns the `Problem`s that status finds in the database and the home.
+RECORDED_PROBLEMS = Interface("RECORDED_PROBLEMS", "objstore_features.health.acknowledgements")

@@ -5,9 +5,11 @@ from django.contrib import admin
 from objstore_core.django_helpers.admin_base import ReadOnlyAdmin
 from objstore_core.tenants.models import KeyUse
 from objstore_features.activity.models import (
+    Acknowledgement,
     CapacitySample,
     DailyTraffic,
     FailedRequest,
+    NotificationAddress,
     RequestWatch,
     TrafficSample,
 )
@@ -47,3 +49,15 @@ class RequestWatchAdmin(ReadOnlyAdmin):
 class KeyUseAdmin(ReadOnlyAdmin):
     list_display = ("key_id", "at")
     search_fields = ("key__id",)
+
+
+@admin.register(NotificationAddress)
+class NotificationAddressAdmin(ReadOnlyAdmin):
+    list_display = fields = ("name", "service", "is_heartbeat")
+    search_fields = ("name",)
+
+
+@admin.register(Acknowledgement)
+class AcknowledgementAdmin(ReadOnlyAdmin):
+    list_display = ("key", "actor", "at")
+    search_fields = ("key",)

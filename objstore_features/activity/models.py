@@ -2,6 +2,9 @@
 
 from django.contrib.postgres.fields import ArrayField
 from django.db import models
+from django.db.models.functions import Now
+
+from objstore_core.django_helpers.sealed_columns import sealed
 
 
 class TrafficSample(models.Model):
@@ -105,3 +108,33 @@ class DailyTraffic(models.Model):
 
     def __str__(self) -> str:
         return f"{self.bucket} on {self.day}"
+
+
+class NotificationAddress(models.Model):
+    """Where messages about the store's problems go, or its heartbeat."""
+
+    name = models.TextField(primary_key=True)
+    url = sealed(models.BinaryField(), "notification-address:{}", named_by="name")
+    service = models.TextField()
+    is_heartbeat = models.BooleanField()
+
+    class Meta:
+        db_table = "notification_address"
+        verbose_name_plural = "notification addresses"
+
+    def __str__(self) -> str:
+        return self.name
+
+
+class Acknowledgement(models.Model):
+    """A warning of status that an operator has accepted."""
+
+    key = models.TextField(primary_key=True, help_text="The problem's code and subject.")
+    actor = models.TextField()
+    at = models.DateTimeField(db_default=Now())
+
+    class Meta:
+        db_table = "acknowledgement"
+
+    def __str__(self) -> str:
+        return self.key

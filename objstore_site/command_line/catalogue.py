@@ -28,6 +28,7 @@ GROUPS = {
         "serve": "Start one process of a cluster",
         "status": "Show whether the store is running and healthy",
         "doctor": "Check this host and say how to fix what is wrong",
+        "notify": "Send the store's problems to mail, chat or a webhook",
         "apply": "Create the buckets, users and keys that a file declares",
         "export": "Print the store's buckets, users and keys as such a file",
     },

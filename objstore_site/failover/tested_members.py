@@ -47,11 +47,15 @@ class TestedMembers(Members):
                 f"{host.address}, the address of {host.name}, answers as a different store. What"
                 " clients write there does not reach this cluster."
             )
-            yield Problem(text, _REJOIN, is_critical=True)
+            yield Problem(text, _REJOIN, is_critical=True, code="other-store", subject=host.name)
         yield from super().problems()
         if names := [host.name for host in self.hosts if host.needs_restart]:
             text = f"Changed settings of PostgreSQL await a restart on {', '.join(names)}."
-            yield Problem(text, "Restart `objstore run` there, one at a time and the primary last.")
+            yield Problem(
+                text,
+                "Restart `objstore run` there, one at a time and the primary last.",
+                code="member-settings",
+            )
 
     def restart_obstacle(self, name: str) -> str:
         """Why stopping this host now would stop a database that should fail over; else empty."""

@@ -15,6 +15,10 @@ RENEW = "Put a new certificate and its key into tls.cert_file and tls.key_file."
 def check(config: Config) -> Iterator[Finding]:
     """Raises `ConfigurationError` for files that a server would refuse."""
     tls.server_context(config.tls)
+    yield from check_expiry(config)
+
+
+def check_expiry(config: Config) -> Iterator[Finding]:
     if (file := config.tls.cert_file) is None:
         return
     if (expiry := tls.expires_at(file)) is None:

@@ -16,6 +16,7 @@ from objstore_core.base.settings.flags import read_flags, settings_parser
 from objstore_core.base.settings.sources import RawValue
 from objstore_site import locks
 from objstore_site.home import membership, remembered
+from objstore_site.local.announcer import announce_refusal
 from objstore_site.startup.facts import Invocation
 from objstore_site.supervision.terminal import Terminal
 from objstore_site.system.complaint import Complaint
@@ -56,8 +57,10 @@ def refuse(terminal: Terminal, reason: str) -> int:
     terminal.complain(reason)
     with suppress(ConfigurationError, OSError):
         lock = locks.runner_lock(config().home)
-        if not locks.is_locked(lock) or lock.read_text().strip() == str(os.getpid()):
-            notices.post(config().home, notices.START, notices.Notice(reason))
+        if locks.is_locked(lock) and lock.read_text().strip() != str(os.getpid()):
+            return 1  # the store is running
+        notices.post(config().home, notices.START, notices.Notice(reason))
+    announce_refusal(reason)
     return 1
 
 

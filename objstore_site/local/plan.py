@@ -77,14 +77,16 @@ class Plan:
             for number in range(1, self._nodes + 1)
         ]
 
-    def doors(self) -> list[Child]:
+    def doors(self, *announcer: socket.socket) -> list[Child]:
         """What a client waits for, and who tells it where the drives are."""
         children = [self._serving("gateway", DOORS, self._independent(), "gateway")]
         if self._has_swift:
             children.append(self._server("swift", self._independent()))
         if self._config.sftp.port is not None:
             children.append(self._server("sftp", self._independent()))
-        waking = WithSockets(self.fork_server, [end for end, _ in self._wake_ups.values()])
+        waking = WithSockets(
+            self.fork_server, [*(end for end, _ in self._wake_ups.values()), *announcer]
+        )
         role = ["dispatcher", "--with-beat", *(["--direct"] if self.is_direct else [])]
         return [*children, self._serving("dispatcher", DOORS, waking, *role)]
 

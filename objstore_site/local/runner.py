@@ -31,6 +31,7 @@ from objstore_site.home.drives import (
 )
 from objstore_site.hosts.durability import describe_service
 from objstore_site.local import gateway_wait
+from objstore_site.local.announcer import Announcer
 from objstore_site.local.damage_watch import DamageWatch
 from objstore_site.local.following import DiskFollower
 from objstore_site.local.plan import NODES, Plan
@@ -80,6 +81,8 @@ class Runner:
         self._invocation = replace(invocation or Invocation(), drives=tuple(drives))
         self._supervisor = Supervisor(config, terminal, is_in_cluster=cluster is not None)
         self.children = self._supervisor.children
+        self._announcer = Announcer(terminal, self._supervisor.crashes)
+        self._supervisor.after_restarts = self._announcer.poll
         self._follower: DiskFollower | None = None
         self._damage_watch: DamageWatch | None = None
         self._took_requests = False
@@ -97,6 +100,7 @@ class Runner:
             self._launch(self._prepare(), watcher, is_first_start=is_first_start)
             supervisor.is_interruptible = False
             ballast.refill(self.home.path)
+            self._announcer.note_started()
             self._serve()
         except StopRequested:
             pass
@@ -118,6 +122,8 @@ class Runner:
         for topic in (
             notices.START,
             notices.WAITING,
+            notices.CRASHES,
+            notices.DELIVERY,
             *(() if self.cluster else (notices.RECOVERY,)),
         ):
             notices.post(self.home.path, topic, None)
@@ -154,7 +160,7 @@ class Runner:
         self._supervisor.launch(self.plan.nodes())
         terminal.step("nodes", f"{self.config.cluster.nodes} started")
         self._took_requests = True
-        self._supervisor.launch(self.plan.doors())
+        self._supervisor.launch(self.plan.doors(self._announcer.channel))
         background = self.plan.background()
         reason = self._wait_for_gateway(background)
         self._launch_background(background)

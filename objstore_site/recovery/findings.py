@@ -12,24 +12,35 @@ _RETRY = "Remove the cause, then run `objstore backup create`."
 
 
 def check(config: Config) -> Iterator[Finding]:
+    return (finding for _, finding in with_codes())
+
+
+def with_codes() -> Iterator[tuple[str, Finding]]:
+    """Each finding, after the code that status gives it."""
     found = status.current()
     problem = " ".join([found.message, *found.errors])
     if found.state == status.UNAVAILABLE:
         fix = "Allow them, or back up the server yourself and set OBJSTORE_BACKUP_ENABLED=false."
-        yield Finding(problem, fix, "warning")
+        yield "backup-unavailable", Finding(problem, fix, "warning")
     elif found.state == status.OVERDUE:
-        yield Finding(problem, _RETRY)
+        yield "backup-failed", Finding(problem, _RETRY)
     elif found.errors or (found.wal_lag_s or 0) > status.MAX_WAL_LAG_S:
-        yield Finding(problem, _RETRY, "warning")
+        yield "backup-failed", Finding(problem, _RETRY, "warning")
     if found.wal_unavailable:
-        yield Finding(
-            f"No WAL is archived between backups. {found.wal_unavailable}",
-            "Change that setting, then run `objstore backup create`.",
-            "warning",
+        yield (
+            "backup-unavailable",
+            Finding(
+                f"No WAL is archived between backups. {found.wal_unavailable}",
+                "Change that setting, then run `objstore backup create`.",
+                "warning",
+            ),
         )
     if found.degraded_files:
-        yield Finding(
-            f"Backup files without a copy in a second failure domain: {found.degraded_files}.",
-            "Bring back or add drives; `objstore drive list` shows their states.",
-            "warning",
+        yield (
+            "backup-degraded",
+            Finding(
+                f"Backup files without a copy in a second failure domain: {found.degraded_files}.",
+                "Bring back or add drives; `objstore drive list` shows their states.",
+                "warning",
+            ),
         )

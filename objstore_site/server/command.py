@@ -77,17 +77,17 @@ def main(enter_volume: EnterVolume | None = None) -> int:
             make_path_absolute(variable)
         invocation = _configure(sys.argv[1:], environment(), terminal, enter_volume)
     except Complaint as why:
-        terminal.complain(str(why))
+        reason = str(why)
     except ConfigurationError as why:
-        terminal.complain(f"The configuration cannot be used: {why.message}")
+        reason = f"The configuration cannot be used: {why.message}"
     except OSError as why:
-        terminal.complain(f"{why.filename or 'The data directory'} cannot be used: {why.strerror}.")
+        reason = f"{why.filename or 'The data directory'} cannot be used: {why.strerror}."
     else:
         sys.argv[1:] = map(str, invocation.drives)
         # `prepare_store` reads it too, in another directory.
         make_path_absolute("MINIO_CONFIG_ENV_FILE")
         return local.main(invocation)
-    return 1
+    return local.refuse(terminal, reason)
 
 
 def configure(

@@ -8,6 +8,7 @@ from urllib.parse import urlsplit
 from objstore_core.base import key_files
 from objstore_core.base.config import Config
 from objstore_core.base.key_files import Kind
+from objstore_features.health.problems import subject_of
 from objstore_site.home.drives import remembered_drives
 from objstore_site.keys import nodes, on_drives
 from objstore_site.keys.nodes import NodeState
@@ -44,4 +45,4 @@ def add_keys(report: Report, config: Config, states: Sequence[NodeState]) -> Non
             f"The keys are only in {config.crypto.master_key_file.parent}, because the cluster has"
             " no other host. If that disk fails, all access keys and encrypted objects are lost."
         )
-        report.problems.append(Problem(State.WARNING, problem, EXPORT))
+        report.problems.append(Problem(State.WARNING, problem, EXPORT, "keys", subject_of(problem)))

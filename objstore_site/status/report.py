@@ -3,24 +3,16 @@
 from __future__ import annotations
 
 from dataclasses import asdict, dataclass, field
-from enum import StrEnum
 from typing import Any
 
 from objstore_core.base.version import VERSION
 from objstore_core.base.wording import counted
+from objstore_features.health.messages import advice_with_choice
+from objstore_features.health.problems import Problem, State
 from storage_nodes.cluster.status_text import size_text
 from storage_nodes.volumes import failure_domains
 
-
-class State(StrEnum):
-    """From best to worst."""
-
-    HEALTHY = "healthy"
-    WARNING = "warning"
-    DEGRADED = "degraded"
-    UNAVAILABLE = "unavailable"
-    STOPPED = "stopped"
-
+__all__ = ["Problem", "Report", "State"]
 
 _HEADLINES = {
     State.HEALTHY: "The store is running and healthy.",
@@ -30,15 +22,6 @@ _HEADLINES = {
     State.STOPPED: "The store is stopped.",
 }
 _EXIT_STATUSES = {State.DEGRADED: 3, State.UNAVAILABLE: 4, State.STOPPED: 5}
-
-
-@dataclass(frozen=True)
-class Problem:
-    """`level` is the state that this problem puts the store in."""
-
-    level: State
-    problem: str
-    fix: str
 
 
 @dataclass(kw_only=True)
@@ -61,6 +44,7 @@ class Report:
     whole_restore_from: str | None = None
     keys: str | None = None
     problems: list[Problem] = field(default_factory=list)
+    acknowledged: list[Problem] = field(default_factory=list)
 
     @property
     def state(self) -> State:
@@ -74,18 +58,26 @@ class Report:
 
     def to_dict(self) -> dict[str, Any]:
         """What `--json` prints."""
-        return {"state": self.state, **asdict(self)}
+        return {
+            "state": self.state,
+            **asdict(self),
+            "problems": [one.to_dict() for one in self.problems],
+            "acknowledged": [one.to_dict() for one in self.acknowledged],
+        }
 
     def to_text(self) -> str:
         """The state, the facts that are known, and the problems with their fixes."""
         lines = [_HEADLINES[self.state], ""]
         lines += [f"{name:<12}{value}" for name, value in self._facts().items() if value]
         for one in self._worst_first():
-            lines += ["", f"{one.level.capitalize()}: {one.problem}", f"  {one.fix}"]
+            lines += ["", f"{one.level.capitalize()}: {one.problem} [{one.code}]"]
+            lines.append(f"  {advice_with_choice(one)}")
+        for one in self.acknowledged:
+            lines += ["", f"Acknowledged: {one.problem} [{one.code}]"]
         return "\n".join(lines)
 
     def _worst_first(self) -> list[Problem]:
-        return sorted(self.problems, key=lambda one: -list(State).index(one.level))
+        return sorted(self.problems, key=lambda one: -one.level.rank)
 
     def _facts(self) -> dict[str, str | None]:
         facts = {"Home": self.home, "S3": self.s3_url, "Console": self.console_url}

@@ -7,7 +7,7 @@ import os
 import select
 import signal
 import socket
-from collections.abc import Iterable, Sequence
+from collections.abc import Callable, Iterable, Sequence
 from time import monotonic
 from types import FrameType
 from typing import Protocol
@@ -15,6 +15,7 @@ from typing import Protocol
 from objstore_core.base.config import Config
 from objstore_site.supervision import adoption
 from objstore_site.supervision.child import Child, shorten
+from objstore_site.supervision.crashes import Crashes
 from objstore_site.supervision.on_demand import AvailableRoles
 from objstore_site.supervision.terminal import Terminal
 
@@ -45,6 +46,8 @@ class Supervisor:
         self.terminal = terminal
         self.children: list[Child] = []
         self.servers: Restartable | None = None
+        self.crashes = Crashes()
+        self.after_restarts: Callable[[], None] = lambda: None
         self.stop_signals = 0
         self.is_interruptible = False
 
@@ -72,7 +75,7 @@ class Supervisor:
         for child in self.children:
             child.shorten_log()
             for pid in child.lost_workers():
-                self.terminal.step(child.name, f"worker {pid} died; restarting")
+                self._report_death(child.name, f"worker {pid} died; restarting", "its workers die")
         for name in ("postgresql", "redis"):
             shorten(self._config.home / "logs" / f"{name}.log")
         must_poll = self._is_in_cluster or any(child.start_again_at for child in self.children)
@@ -84,10 +87,11 @@ class Supervisor:
         for child in self.children:
             if (how := child.death()) is not None:
                 wait_s = child.start_again_at - monotonic()
-                self.terminal.step(child.name, f"died ({how}); restarting in {wait_s:.1f} s")
+                cause = f"{how}: {child.last_words()}" if (child.exit_code or 0) > 0 else how
+                self._report_death(child.name, f"died ({how}); restarting in {wait_s:.1f} s", cause)
             if child.is_due():
                 child.start()
-                if child.deaths:
+                if child.deaths and child.name not in self.crashes.repeating():
                     self.terminal.step(child.name, "restarted")
         self._roles.update(self._config, self.children)
         self.restart_servers()
@@ -96,12 +100,17 @@ class Supervisor:
         """A server that fails to start is tried at the next call. A single host's EIO is raised."""
         try:
             for name in self.servers.start_again() if self.servers else ():
-                self.terminal.step(name, "died; restarted")
+                self._report_death(name, "died; restarted", "it is restarted each time")
         except (RuntimeError, OSError) as error:
             if isinstance(error, OSError) and error.errno == errno.EIO and not self._is_in_cluster:
                 raise
-            self.terminal.step("servers", f"cannot be restarted yet: {error}")
+            self._report_death("servers", f"cannot be restarted yet: {error}", str(error))
             self.sleep(2.0)
+        self.after_restarts()
+
+    def _report_death(self, name: str, line: str, cause: str) -> None:
+        if self.crashes.note(name, cause):
+            self.terminal.step(name, line)
 
     def withdraw_roles(self) -> None:
         """Stop announcing the dormant children as available."""

@@ -18,9 +18,11 @@ class Terminal:
 
     def __init__(self) -> None:
         self._began = monotonic()
+        self.last_step = "none"
 
     def step(self, what: str, how: str) -> None:
         """One thing that came to pass."""
+        self.last_step = f"{what} {how}"
         self._line(f"  {self._seconds():>6}  {what:<14} {how}")
 
     def say(self, text: str) -> None:

@@ -128,7 +128,8 @@ def problems() -> list[Problem]:
         if is_critical:
             text += " Writes are refused." if refuses else " That standby may stop."
         fix = "Free space on that file system or enlarge it. Never delete files in pg_wal."
-        found.append(Problem(text=text, fix=fix, is_critical=is_critical))
+        code = "database-disk-full" if is_critical else "database-disk-low"
+        found.append(Problem(text, fix, is_critical, code, disk.name))
     return found
 
 

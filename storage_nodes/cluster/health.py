@@ -99,6 +99,8 @@ _FINGERPRINT = """
 # While nothing changes, the answers are recorded only this often. Status allows 15 s.
 RECORD_EVERY_S = 8.0
 _LEAST = UUID(int=0)
+# Set when a node or a drive changes its state, or the database fails, so that status is checked.
+changed = threading.Event()
 
 
 @dataclass(frozen=True, slots=True)
@@ -135,6 +137,7 @@ class Health:
         self._listed: list[_Node] = []
         self._fingerprint: tuple[Any, ...] = ()
         self._summary: list[Any] = []
+        self._states: list[Any] = []
         self._record_at = 0.0
 
     async def poll(self) -> None:
@@ -179,6 +182,10 @@ class Health:
         await self._record(nodes, await asyncio.gather(*(self._ask(node) for node in nodes)))
 
     async def _record(self, nodes: list[_Node], answers: list[Any]) -> None:
+        states = [answer and [line["state"] for line in answer["drives"]] for answer in answers]
+        if states != self._states:
+            self._states = states
+            changed.set()
         self._listed, self._summary = nodes, _summarize(answers)
         self._record_at = monotonic() + RECORD_EVERY_S
         if any(answer is not None for answer in answers):
@@ -353,6 +360,7 @@ async def _watch(stop: threading.Event, settings: Config) -> None:
                 await health.poll()
             except (StoreError, psycopg.Error) as error:
                 log.warning("Health check failed", extra={"why": str(error)})
+                changed.set()
                 await asyncio.sleep(_RETRY_S)
             rest = settings.nodes.poll_s - (monotonic() - started)
             await asyncio.sleep(max(_PAUSE_S, rest))

@@ -6,7 +6,7 @@ It needs neither Django nor the database. `objstore_site.failover.overview` supp
 from __future__ import annotations
 
 from collections.abc import Collection, Iterator
-from dataclasses import dataclass
+from dataclasses import dataclass, field
 from enum import StrEnum
 
 CLIENT, VOTER = "client", "voter"
@@ -62,6 +62,9 @@ class Problem:
     text: str
     fix: str
     is_critical: bool = False
+    # As `objstore status` reports them.
+    code: str = field(default="other", compare=False)
+    subject: str = field(default="", compare=False)
 
 
 @dataclass(frozen=True, kw_only=True)
@@ -122,33 +125,53 @@ class Members:
                 "This host's agent is not running.",
                 "Start `objstore run`. If it is running, read logs/agent.log.",
                 self.mode is Mode.HA,
+                "agent-down",
             )
         if self.mode is not Mode.HA or not self.is_known:
             return
         if self.recovering:
             fix = "Wait for it. If it was killed, run `objstore cluster recover` there again."
-            yield Problem(f"The cluster is paused for a recovery on {self.recovering}.", fix, True)
+            yield Problem(
+                f"The cluster is paused for a recovery on {self.recovering}.",
+                fix,
+                True,
+                "no-primary",
+            )
             return
         if not self.primary:
             fix = (
                 "A failover takes up to 30 s. Otherwise start the members that are down, or run"
                 " `objstore cluster recover` if they are gone for good."
             )
-            yield Problem("The database has no primary.", fix, True)
+            yield Problem("The database has no primary.", fix, True, "no-primary")
         if self.is_failover_paused:
             fix = "Run `objstore cluster patronictl resume`."
-            yield Problem("Patroni is paused, so the database does not fail over.", fix)
+            yield Problem(
+                "Patroni is paused, so the database does not fail over.",
+                fix,
+                code="failover-paused",
+            )
         for host in self.members:
             if fault := self._fault(host):
-                yield Problem(fault, self._remedy(host))
+                yield Problem(fault, self._remedy(host), code="member-fault", subject=host.name)
             elif (host.lag_s or 0) > MAX_LAG_S:
                 text = f"The standby on {host.name} is {host.lag_s:.0f} s behind."
-                yield Problem(text, "Check its disk, its load and the network.")
+                yield Problem(
+                    text,
+                    "Check its disk, its load and the network.",
+                    code="member-fault",
+                    subject=host.name,
+                )
         if len({host.zone for host in self.members}) < _FULL_SIZE:
             for host in self.hosts:
                 if host.obstacle and not host.is_member:
                     text = f"{host.name} cannot become a member. {host.obstacle}"
-                    yield Problem(text, "Remove the cause, then restart `objstore run` there.")
+                    yield Problem(
+                        text,
+                        "Remove the cause, then restart `objstore run` there.",
+                        code="member-settings",
+                        subject=host.name,
+                    )
 
     def _remedy(self, host: HostState) -> str:
         remove = f", or run `objstore cluster remove-host {host.name}`"

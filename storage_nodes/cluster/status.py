@@ -31,8 +31,8 @@ from storage_nodes.policy import OFFERED, StoragePolicy, policy
 _STALE_AFTER_S = 15.0
 
 
-def status(*, scan: bool = False) -> dict[str, Any]:
-    """Everything about the cluster; its keys are an interface. `scan`: see `survey.current`."""
+def status(*, scan: bool = False, may_scan: bool = True) -> dict[str, Any]:
+    """Everything about the cluster; its keys are an interface. Options: see `survey.current`."""
     views = _views()
     segment_size = config().coding.segment_size
     policies = list(map(policy, _policies(views)))
@@ -45,7 +45,7 @@ def status(*, scan: bool = False) -> dict[str, Any]:
     nodes = list(current_nodes().select_related("zone").order_by("name"))
     listed = Drive.objects.filter(node__in=nodes).select_related("node__zone")
     drives = list(listed.order_by("node__name", "path"))
-    measured = survey.current(scan=scan)
+    measured = survey.current(scan=scan, may_scan=may_scan)
     lost = lost_data.counts()
     measured["segments"]["unreadable"] += lost["segments"]
     promise = _promise(judged[0], standbys.confirmed)

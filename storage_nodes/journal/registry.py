@@ -64,6 +64,8 @@ TABLES = (
     Table("cluster_setting"),
     Table("compression"),
     Table("backup_settings"),
+    Table("notification_address"),
+    Table("acknowledgement"),
     Table("daily_traffic", ignore=("requests", "bytes_in", "bytes_out")),
     Table("job_family", ignore=("last_slot", "changed")),
     Table("job_pause", secret=("detail",)),

@@ -37,7 +37,7 @@ def test_requests_get_503_until_the_named_command_runs(api, operator, s3, closed
         f"buckets/{closed}/versioning", headers={"X-Objstore-Tenant": api.tenant.name}, expect=200
     )
     s3.put_object(Bucket=versioned, Key="key")
-    assert any(f"reconcile --reopen {closed}" in one.text for one in attention._notices())
+    assert any(f"reconcile --reopen {closed}" in one.text for one in attention.health().findings)
 
     call_command("reconcile", "--reopen", closed)
 

@@ -54,9 +54,13 @@ class Availability:
         members = self.members
         text = f"{self.summary} {self.reason}"
         if members.host_loss()[0] and not self.survives_a_host:
-            yield Problem(text, "Wait for the repair and rebalance jobs, or add drives.")
+            yield Problem(
+                text, "Wait for the repair and rebalance jobs, or add drives.", code="host-loss"
+            )
         elif members.mode is Mode.NO_HA and len(members.hosts) >= 3:
-            yield Problem(text, "Upgrade every host and open the members' ports first.")
+            yield Problem(
+                text, "Upgrade every host and open the members' ports first.", code="no-failover"
+            )
 
     def to_dict(self) -> dict[str, Any]:
         """The keys are an interface."""

@@ -3,6 +3,7 @@
 from __future__ import annotations
 
 from typing import Any
+from urllib.parse import quote
 
 from django.http import HttpRequest, HttpResponse
 
@@ -57,6 +58,17 @@ class OverviewView(PageView):
         )
 
 
+@page("cluster/acknowledge/", "acknowledge")
+class AcknowledgeView(PageView):
+    def post(self, request: HttpRequest) -> HttpResponse:
+        path = f"cluster/problems/{quote(request.POST.get('code') or '-', safe='')}/acknowledgement"
+        if request.POST.get("withdraw"):
+            self.api.delete(path)
+            return self.done("The store warns of this again.", "/ui/")
+        self.api.put(path, {})
+        return self.done("The store no longer warns of this.", "/ui/")
+
+
 @page("cluster/space/", "space")
 class SpaceView(PageView):
     """The table in the capacity card. It loads apart, because the nodes measure their disks."""
@@ -79,7 +91,7 @@ def _cluster() -> dict[str, Any]:
         [sample.at for sample in samples], "Used capacity", "bytes", size(used[-1]), {"Used": used}
     )
     return {
-        "health": attention.health(forecast),
+        "health": attention.health(),
         "capacity": samples[-1],
         "forecast": forecast,
         "capacity_chart": chart if len(samples) > 2 else None,

@@ -39,6 +39,7 @@ from objstore_core.base.settings.sections import (
     Metrics,
     Namespace,
     Nodes,
+    Notify,
     Oidc,
     Outbound,
     Packing,
@@ -73,6 +74,7 @@ class Config:
     oidc: Oidc
     tls: Tls
     outbound: Outbound = field(default_factory=Outbound)
+    notify: Notify = field(default_factory=Notify)
     proxy: Proxy
     metrics: Metrics
     nodes: Nodes
@@ -125,6 +127,8 @@ _CREDENTIALS = (
     "OBJSTORE_ADMIN_USER",
     "OBJSTORE_ADMIN_PASSWORD",
     "OBJSTORE_CLUSTER_SECRET",
+    "OBJSTORE_NOTIFY_URLS",
+    "OBJSTORE_NOTIFY_HEARTBEAT_URL",
 )
 _HINTS = {name: get_type_hints(section) for name, section in SECTIONS.items()}
 

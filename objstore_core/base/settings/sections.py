@@ -202,6 +202,14 @@ class Tls:
 
 
 @dataclass(frozen=True, kw_only=True)
+class Notify:
+    """[Messages about the store's problems](how-to/notifications.md), in addition to the saved addresses."""
+    urls: str = setting("", "Apprise URLs or webhooks, separated by spaces or commas.")
+    urls_file: Path | None = setting("", "File with more of them, one on each line.", kind=text.optional_path)
+    heartbeat_url: str = setting("", "This host requests it every minute while the store serves.")
+
+
+@dataclass(frozen=True, kw_only=True)
 class Outbound:
     """[Requests to outside services](outbound.md), such as webhooks, remotes, tiers and Vault."""
     ca_file: Path | None = setting("", "PEM certificates of private authorities, which are trusted in addition to the system's. It may be a directory of such files.", kind=text.optional_path)

@@ -6,11 +6,13 @@ from __future__ import annotations
 
 import argparse
 import signal
+import socket
 import threading
 from importlib import import_module
 from types import FrameType
 from typing import Any
 
+from objstore_core.base import activation
 from objstore_core.base.config import config
 from objstore_core.base.observability import logs
 from objstore_core.django_helpers.commands import StoreCommand
@@ -43,5 +45,16 @@ class Command(StoreCommand):
         signal.signal(signal.SIGINT, end)
         watching = threading.Thread(target=health.run, args=(stop,), name="health", daemon=True)
         watching.start()
+        roles = ("dispatcher", "beat") if options["with_beat"] else ("dispatcher",)
+        runner = activation.sockets.pop() if activation.sockets else None
+        threading.Thread(
+            target=_monitor, args=(stop, runner, roles), name="status", daemon=True
+        ).start()
         dispatcher.run(stop, direct, with_beat=options["with_beat"])
         watching.join(timeout=10)
+
+
+def _monitor(stop: threading.Event, runner: socket.socket | None, roles: tuple[str, ...]) -> None:
+    """It is loaded a little later, so that it does not slow the start down."""
+    if not stop.wait(5):
+        import_module("objstore_site.status.monitor").run(stop, runner, roles)

@@ -25,6 +25,7 @@ _TABS = {
     "remotes": ("Remotes", Role.TENANT_ADMIN),
     "tiers": ("Tiers", Role.TENANT_ADMIN),
     "cdns": ("CDNs", Role.TENANT_ADMIN),
+    "notifications": ("Notifications", Role.OPERATOR),
     "backups": ("Backups", Role.OPERATOR),
     "import": ("Import", Role.OPERATOR),
 }
