@@ -146,7 +146,13 @@ class Host:
         """A command's JSON, or else its error."""
         command = [sys.executable, "manage.py", *words, "--json", f"--home={self.home}"]
         done = subprocess.run(
-            command, env=self._environment, capture_output=True, text=True, timeout=300, check=False
+            command,
+            env=self._environment,
+            capture_output=True,
+            text=True,
+            timeout=300,
+            check=False,
+            start_new_session=True,  # a niced command would starve beside the other processes of ours
         )
         return json.loads(done.stdout) if done.stdout.strip() else {"error": done.stderr}
 
