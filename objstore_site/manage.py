@@ -13,6 +13,7 @@ from django.conf import settings
 from django.core.management import BaseCommand, ManagementUtility, get_commands
 from django.db.utils import OperationalError
 
+from objstore_core.base import pasteable
 from objstore_core.base.config import config, default_environment
 from objstore_core.base.errors import ConfigurationError
 from objstore_core.base.io import bridge
@@ -75,7 +76,7 @@ def main() -> None:
         with acting_as(command_context("".join(sys.argv[1:2]))):
             _Utility(sys.argv).execute()
     except ConfigurationError as why:
-        sys.exit(f"The configuration cannot be used: {why.message}")
+        sys.exit(f"The configuration cannot be used: {pasteable.text(why.message)}")
     except OperationalError as why:
         sys.exit(f"The database is unreachable: {why}")
 
@@ -120,7 +121,8 @@ def _refuse_without_store(arguments: list[str]) -> None:
     if arguments[0] not in get_commands():
         return  # Django reports it and suggests the closest name.
     sys.exit(
-        f"No store is running in {config().home}. Start it with `objstore run`, or name it"
+        f"No store is running in {config().home}. Start it with"
+        f" `{pasteable.command('objstore run')}`, or name it"
         " with --home, --config, OBJSTORE_HOME or DATABASE_URL."
     )
 

@@ -8,6 +8,7 @@ from dataclasses import dataclass, field
 from urllib.parse import quote
 
 from objects.services.reports import availability
+from objstore_core.base import pasteable
 from objstore_core.base.wording import counted
 from objstore_features.activity import capacity, traffic
 from objstore_features.activity.recorder import WHOLE_STORE
@@ -71,7 +72,7 @@ def _finding(one: Problem) -> Finding:
     if one.code == "shared-disks":
         text = shared_disk_warning() or text
     return Finding(
-        text.replace("`", ""),
+        pasteable.text(text).replace("`", ""),
         label,
         path.format(quote(one.subject, safe="")),
         critical=one.level is not State.WARNING,

@@ -24,7 +24,7 @@ from objects.services import denials
 from objects.services.access_logs.delivery import is_logged
 from objects.services.reports.readiness import Readiness
 from objects.store import Store
-from objstore_api.s3 import caching, edge, probes
+from objstore_api.s3 import browsers, caching, edge, probes
 from objstore_api.s3.auth.gate import Gate
 from objstore_api.s3.auth.judgement import let_go, reconsider
 from objstore_api.s3.handlers import absent, cors
@@ -332,7 +332,7 @@ class Gateway:
     async def _error_reply(
         self, call: Call, error: StoreError, incoming: Incoming | None, receive: Receive
     ) -> Reply:
-        reply = self._error(call, error)
+        reply = browsers.redirect(call, error) or self._error(call, error)
         if "expect" not in call.headers or incoming is not None:
             try:
                 incoming = incoming or self._framing.incoming(call, receive)

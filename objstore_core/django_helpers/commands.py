@@ -22,10 +22,12 @@ from django.core.management.base import (
     CommandError,
     CommandParser,
     DjangoHelpFormatter,
+    OutputWrapper,
 )
 from django.db import OperationalError, ProgrammingError
 from psycopg.errors import UndefinedFunction, UndefinedTable
 
+from objstore_core.base import pasteable
 from objstore_core.base.errors import StoreError
 from objstore_core.base.names import new_id
 from objstore_core.base.request_context import RequestContext, acting_as
@@ -43,6 +45,11 @@ Answer = Mapping[str, Any] | Sequence[Any] | str | None
 Verb = Callable[[Options], Answer]
 
 
+class _PasteableOutput(OutputWrapper):
+    def write(self, msg: str = "", *args: Any, **kwargs: Any) -> None:  # type: ignore[override]
+        super().write(pasteable.text(msg), *args, **kwargs)
+
+
 class StoreCommand(BaseCommand):
     """A command of the store. Django's common options work, but `--help` leaves them out."""
 
@@ -56,6 +63,13 @@ class StoreCommand(BaseCommand):
             if self.hidden_options.intersection(action.option_strings):
                 action.help = SUPPRESS
         return parser
+
+    def run_from_argv(self, argv: list[str]) -> None:
+        """Text for people gets complete commands. Documents stay as they are."""
+        self.stderr = _PasteableOutput(sys.stderr)
+        if {"--json", "export", "completion", "unit", "proxy-config"}.isdisjoint(argv):
+            self.stdout = _PasteableOutput(sys.stdout)
+        super().run_from_argv(argv)
 
     def get_version(self) -> str:
         """What `--version` prints."""

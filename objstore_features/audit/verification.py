@@ -57,7 +57,7 @@ def verify(
     if not has_checked:
         raise NoSuchConfiguration(
             "The bucket has no trail in a target bucket. For an event target, save its files and"
-            " run `objstore audit verify --directory`."
+            " run `objstore audit verify BUCKET --directory PATH`."
         )
     if not (result.records or result.problems):
         raise InvalidRequest("There are no delivered records to verify yet.")

@@ -19,7 +19,7 @@ from objstore_features.events.models import (
 
 @admin.register(EventTarget)
 class EventTargetAdmin(ReadOnlyAdmin):
-    """Targets are registered with `objstore events add` or through the REST API."""
+    """Targets are registered with `objstore events add NAME --url URL` or through the REST API."""
 
     list_display = fields = ("name", "kind", "format", "arn", "tenant", "address", "last_error")
     search_fields = ("name", "address")

@@ -138,7 +138,9 @@ def _provide(
         if EventTarget.objects.filter(name=name).exists():
             raise InvalidArgument("It belongs to another tenant.")
         if (webhook := webhooks().get(name) if is_webhook else None) is None:
-            raise InvalidArgument("Register it with `objstore events add`, and import again.")
+            raise InvalidArgument(
+                "Register it with `objstore events add NAME --url URL`, and import again."
+            )
         destination = Destination(url=webhook.url, token=webhook.token)
         targets.check(name, "webhook", destination)
         if not is_dry:
@@ -153,6 +155,7 @@ def _provide(
         yield (
             NOTE,
             f"MinIO does not show whether the target {name} has a token. If it does, give"
-            " `objstore server` the same variables, or use `objstore events add --update --token`.",
+            " `objstore server` the same variables, or use"
+            " `objstore events add NAME --url URL --update --token TOKEN`.",
         )
     return True

@@ -7,6 +7,7 @@ import socket
 from collections.abc import Sequence
 from dataclasses import dataclass
 
+from objstore_core.base import pasteable
 from objstore_core.base.config import config
 from objstore_features.health.problems import Problem, State
 
@@ -27,7 +28,7 @@ class Message:
 
 def began_line(one: Problem) -> str:
     text = f"{one.level.capitalize()} [{one.code}]: {_one_line(one.problem)}"
-    return f"{text} {_one_line(advice_with_choice(one))}"
+    return pasteable.text(f"{text} {_one_line(advice_with_choice(one))}")
 
 
 def ended_line(one: Problem) -> str:

@@ -7,6 +7,7 @@ import zlib
 from dataclasses import asdict, dataclass
 from enum import StrEnum
 
+from objstore_core.base import pasteable
 from objstore_features.health.codes import KINDS, Kind
 
 _COMMAND = re.compile("`(objstore [^`]+)`")
@@ -56,7 +57,7 @@ class Problem:
 
     @property
     def command(self) -> str:
-        return str(_COMMAND.findall(self.advice)[0])
+        return str(_COMMAND.findall(pasteable.text(self.advice))[0])
 
     @property
     def is_choice(self) -> bool:

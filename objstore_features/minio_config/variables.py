@@ -33,8 +33,8 @@ _READ = {
 # Starting without these would protect less than the operator believes.
 _PROTECTIVE = {
     "MINIO_KMS_": "give each bucket a default encryption",
-    "MINIO_IDENTITY_": "set up logins with `objstore identity` or `objstore user`",
-    "MINIO_POLICY_": "write the rules with `objstore policy`",
+    "MINIO_IDENTITY_": "set up logins with `objstore identity --help` or `objstore user`",
+    "MINIO_POLICY_": "write the rules with `objstore policy --help`",
     "MINIO_CERT_PASSWD": "remove the passphrase from the private key",
 }
 _ASSIGNMENT = re.compile(r"(?:export\s+)?([A-Za-z_]\w*)\s*=\s*(.*)")
@@ -71,7 +71,7 @@ def settings(variables: Mapping[str, str]) -> dict[str, RawValue]:
     if is_off(variables.get("MINIO_API_ROOT_ACCESS")):
         raise Complaint(
             "MINIO_API_ROOT_ACCESS is not supported. Remove it, and disable the root key with"
-            " `objstore key disable`."
+            " `objstore key disable KEY`."
         )
     found = {
         ours: RawValue(variables[name], name)

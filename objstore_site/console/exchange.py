@@ -19,7 +19,7 @@ from objstore_core.base.errors import (
     InvalidURI,
     RequestTimeout,
 )
-from objstore_core.base.io import progress
+from objstore_core.base.io import pauses, progress
 from objstore_core.base.io.streams import PIECE, SMALL
 from objstore_site.console.peers import ENVELOPE
 
@@ -137,8 +137,7 @@ class Exchange:
     async def _emit(self, **message: Any) -> None:
         progress.pause()
         try:
-            async with asyncio.timeout(self._timeout_s):
-                await self._send(message)
+            await pauses.wait_for_client(self._send(message), self._timeout_s)
         except TimeoutError:
             raise RequestTimeout() from None
         progress.advance()

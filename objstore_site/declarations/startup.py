@@ -3,6 +3,7 @@
 from __future__ import annotations
 
 import logging
+import shlex
 from contextlib import suppress
 from importlib import import_module
 from pathlib import Path
@@ -32,13 +33,16 @@ def apply_at_start(path: Path, home: Path) -> list[str]:
             if _is_outdated(versions, own):
                 return [
                     f"{path} was not applied, because the store has had a newer version of it."
-                    " Update the file, or go back to it with `objstore apply`."
+                    " Update the file, or go back to it with `objstore apply FILE`."
                 ]
             # A bucket may have arrived from another cell without an entry in this audit log.
             is_done = versions.is_in_effect() and here is None
             warnings = [] if is_done else _apply(source, versions)
     except StoreError as error:
-        return [f"{path} was not applied: {error.message} Run `objstore apply` later."]
+        return [
+            f"{path} was not applied: {error.message}"
+            f" Run `objstore apply {shlex.quote(str(path))}` later."
+        ]
     except InvalidFile as error:
         # Another cell must start to receive the directory's identities, which the file may need.
         if not versions.was_applied() and (here is None or here.is_directory):

@@ -55,7 +55,7 @@ def _require_all_upgraded(nodes: Collection[str], reports: dict[str, Report]) ->
         raise InvalidRequest(
             f"No agent answers for {', '.join(missing)}. Every host must run this release with"
             " `objstore run`, and reach the others on port 8009. Remove a host that is gone with"
-            " `objstore cluster remove-host`."
+            " `objstore cluster remove-host HOST`."
         )
 
 

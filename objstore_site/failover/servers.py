@@ -255,7 +255,7 @@ class ClusterServers:
 
     def _refuse_if_removed(self) -> None:
         if self._roster.has_removed(self.site.name):
-            remedy = "run `objstore cluster join`"
+            remedy = "run `objstore cluster join TOKEN DRIVE`"
             if self.site.config.cluster.listed_as:
                 remedy = f"start it with `--rejoin {self.site.name}`"
             raise Complaint(

@@ -10,7 +10,7 @@ from storage_nodes.cluster.members import Database, HostState, Members, Problem
 
 _REJOIN = (
     "Take it out of the load balancer, and copy what it has received. Then empty it, and start it"
-    " with the cluster's list of hosts, or run `objstore cluster join` there."
+    " with the cluster's list of hosts, or run `objstore cluster join TOKEN DRIVE` there."
 )
 
 

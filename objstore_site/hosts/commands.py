@@ -189,7 +189,7 @@ def _rotate_after_removal(command: NounCommand, name: str) -> bool:
 
 
 def _what_a_removed_host_knows(site: Site | None, *, is_rotated: bool) -> str:
-    keys = "the store's keys: wipe its home, or rotate them with `objstore keys`."
+    keys = "the store's keys: wipe its home, or rotate them with `objstore keys --help`."
     if config().home.joinpath(record.FILE).exists():  # `objstore server` has made this home
         keys += (
             " If the hosts are listed in their command, its secret lets the host in again. To shut"

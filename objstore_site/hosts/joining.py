@@ -92,7 +92,9 @@ def issue_token(config: Config, node_address: str | None) -> str:
         or not node_address
         or f"//{network.bracketed(host.address)}:" not in node_address
     ):
-        raise ConfigurationError("Run `objstore cluster init` and restart the store first.")
+        raise ConfigurationError(
+            "Run `objstore cluster init --address ADDRESS` and restart the store first."
+        )
     if rotation.read(config.home):
         raise ConfigurationError(
             "The cluster's password is being rotated. If that was interrupted, run `objstore"

@@ -21,7 +21,10 @@ def check(config: Config) -> Iterator[Finding]:
             yield Finding(warning, fix, "warning")
     for target in EventTarget.objects.order_by("name"):
         if warning := targets.sharing_warning(target):
-            fix = "Unless that is intended, run `objstore events add` with --update and --tenant."
+            fix = (
+                "Unless that is intended, run"
+                " `objstore events add NAME --url URL --update --tenant TENANT`."
+            )
             yield Finding(warning, fix, "warning")
     for link in links.all_links().defer("report"):
         if (rival := claims.rival_of(link)) is not None:

@@ -106,7 +106,7 @@ def maintain(
     try:
         _checked_files(config, copies, evidence)
     except BadFormat as error:
-        fix = "Restore it with `objstore keys import` before the next start."
+        fix = "Restore it with `objstore keys import FILE` before the next start."
         return Notice(error.message, fix, is_critical=True)
     is_on_data_disk = _is_on_data_disk(config, config.crypto.master_key_file, drives)
     was_moved = not is_on_data_disk and _is_on_data_disk(config, config.home, drives)

@@ -56,7 +56,7 @@ def wait(
             report_at_s = waited_s + _REPORT_EVERY_S
             terminal.step("gateway", f"not ready yet: {reason.text}")
         supervisor.sleep(0.1)
-    terminal.step("gateway", "ready")
+    terminal.note("gateway", "ready")
     return None
 
 

@@ -16,7 +16,7 @@ from objstore_site.supervision.child import Child
 from objstore_site.supervision.terminal import Terminal
 from objstore_site.system.exit_codes import ExitCode
 
-_POLL_S, _REPORT_EVERY_S, _EXIT_WITHIN_S = 0.5, 3.0, 5.0
+_POLL_S, _REPORT_EVERY_S, _EXIT_WITHIN_S = 0.5, 10.0, 5.0
 
 
 class Preparation:

@@ -23,7 +23,6 @@ from objstore_site.embedded.servers import LocalServers
 from objstore_site.home import ballast, credentials, last_run, membership, remembered, run_files
 from objstore_site.home.directory import Home
 from objstore_site.home.drives import (
-    all_drives,
     drive_paths,
     node_count,
     remembered_drives,
@@ -145,7 +144,7 @@ class Runner:
             facts = start.run(facts)
         finally:
             self.servers, self.plan = start.servers, start.plan
-        self.terminal.step("database", "migrated; nodes, drives and access key registered")
+        self.terminal.note("database", "migrated; nodes, drives and access key registered")
         for notice in notices.read(self.home.path).values():
             self.terminal.complain(str(notice))
         if remembered.follow_cluster(settings):
@@ -158,7 +157,7 @@ class Runner:
         self._follower = DiskFollower(self.config, self.plan, terminal, facts, watcher)
         self._damage_watch = DamageWatch(self.plan, terminal, facts)
         self._supervisor.launch(self.plan.nodes())
-        terminal.step("nodes", f"{self.config.cluster.nodes} started")
+        terminal.note("nodes", f"{self.config.cluster.nodes} started")
         self._took_requests = True
         self._supervisor.launch(self.plan.doors(self._announcer.channel))
         background = self.plan.background()
@@ -200,8 +199,6 @@ class Runner:
         terminal.summary(
             self.config,
             found,
-            servers=self.servers.described(),
-            drives=all_drives(home.path) if one_drive.is_marked(home.path) else paths,
             durability=f"{home.durability.read_text()}\n{describe_service(self.config)}",
             is_first_start=is_first_start,
         )

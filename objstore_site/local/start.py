@@ -172,7 +172,7 @@ class Start:
         self._supervisor.servers = servers = self._servers()
         self._are_servers_running = True
         write_servers(self._home.path, servers.addresses())
-        self._terminal.step("servers", servers.described())
+        self._terminal.note("servers", servers.described())
 
     def _wait_for_drive(self) -> None:
         self._end_child()

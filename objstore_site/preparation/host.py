@@ -39,7 +39,7 @@ def fetch_keys(config: Config, drives: Sequence[Path], say: Callable[[str], None
     if location.formatted(drives) and not location.formatted(drives, config.nodes.key_file):
         raise ConfigurationError(
             f"{config.nodes.key_file} and the drives belong to different stores. Mount this home's"
-            " drives, or restore the key with `objstore keys import`."
+            " drives, or restore the key with `objstore keys import FILE`."
         )
     if renewed:
         names = ", ".join(file.name for file in renewed)

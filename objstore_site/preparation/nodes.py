@@ -44,7 +44,7 @@ def register_nodes(config: Config, address: str, paths: Sequence[Path], *, actor
             raise CommandError(
                 f"{name} is registered with other drives. Specify those drives or, if"
                 " it belongs to another home, use a separate database or add this node with"
-                " `objstore cluster join`."
+                " `objstore cluster join TOKEN DRIVE`."
             )
     if paths and not is_reinstalled:
         _refuse_omitted_drives(paths, config)
@@ -179,5 +179,5 @@ def _refuse_omitted_drives(paths: Sequence[Path], config: Config) -> None:
     if omitted := needed - served - {Path(drive.path) for drive in moved}:
         raise CommandError(
             f"The store also uses {', '.join(sorted(map(str, omitted)))}. Name all drives or"
-            " none; to remove one, run `objstore drive remove` first."
+            " none; to remove one, run `objstore drive remove DRIVE` first."
         )

@@ -169,6 +169,6 @@ def _unused(current: Config, responsible: str) -> list[str]:
     if current.cluster.minio_webhooks:
         lines.append(
             "MINIO_NOTIFY_* has no effect here. Register the targets with"
-            " `objstore events add NAME --format minio`."
+            " `objstore events add NAME --format minio --url URL`."
         )
     return lines

@@ -144,7 +144,7 @@ def _configure(
     _report_ignored(terminal, arguments, minio, skipped)
     if skipped and not (facts.present or facts.keys.are_in_home):
         _report_other_drives(terminal, probe.responsive(named))
-    _report_defaults(terminal, arguments, drives)
+    _report_defaults(terminal, arguments)
     if enter_volume is not None:
         enter_volume(home, responsive)
         require_plan(gather(config(), invocation))
@@ -261,9 +261,7 @@ def _report_other_drives(terminal: Terminal, named: Sequence[Path]) -> None:
         )
 
 
-def _report_defaults(
-    terminal: Terminal, arguments: argparse.Namespace, drives: Sequence[Path]
-) -> None:
+def _report_defaults(terminal: Terminal, arguments: argparse.Namespace) -> None:
     home = config().home
     if arguments.certs_dir and not config().tls.cert_file:
         terminal.complain(f"{arguments.certs_dir} has no certificate, so TLS is off.")
@@ -274,8 +272,6 @@ def _report_defaults(
     if origins := config().s3.default_cors_origins:
         allowed = "any origin" if "*" in origins else ", ".join(origins)
         terminal.say(f"Buckets without CORS rules allow {allowed} (MINIO_API_CORS_ALLOW_ORIGIN).")
-    if drives:
-        terminal.say(f"The database and the keys are in {home}.")
 
 
 def _address(service: str, text: str | None) -> dict[str, RawValue]:

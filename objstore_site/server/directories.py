@@ -181,5 +181,5 @@ def _minio_refusal(place: Path) -> Complaint:
     return Complaint(
         f"{place} holds MinIO's data, which objstore cannot read. Nothing was changed."
         " Start with an empty directory, and copy from the running MinIO with"
-        " `objstore import` (docs/how-to/import.md)."
+        " `objstore import REMOTE` (docs/how-to/import.md)."
     )

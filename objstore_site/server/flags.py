@@ -33,7 +33,9 @@ def build_parser() -> argparse.ArgumentParser:
     parser = argparse.ArgumentParser(
         prog="objstore server",
         usage="objstore server [OPTION ...] DIR{1...N}",
-        description="Start a whole store in the place of `minio server`. Ctrl-C stops it.",
+        description="Start a whole store in the place of `minio server`. Ctrl-C stops it."
+        " MINIO_ROOT_USER and MINIO_ROOT_PASSWORD set the root key and the dashboard's log-in.",
+        epilog="MinIO's other flags, such as --quiet, are accepted and have no effect.",
         parents=[settings_parser()],
         allow_abbrev=False,
     )
@@ -63,9 +65,9 @@ def build_parser() -> argparse.ArgumentParser:
         help="Serve SFTP, with address=[HOST]:PORT, ssh-private-key=FILE or MinIO's other keys.",
     )
     for name in SWITCHES_WITHOUT_EFFECT:
-        add(f"--{name}", action="store_true", help="Accepted, without any effect.")
+        add(f"--{name}", action="store_true", help=argparse.SUPPRESS)
     for name in OPTIONS_WITHOUT_EFFECT:
-        add(f"--{name}", metavar="VALUE", help="Accepted, without any effect.")
+        add(f"--{name}", metavar="VALUE", help=argparse.SUPPRESS)
     return parser
 
 

@@ -96,8 +96,8 @@ class ListedHost:
         current = config()
         if current.database.url:
             raise Complaint(
-                "Listed hosts run PostgreSQL themselves. With your own, use `objstore cluster init`"
-                " and `objstore cluster join`."
+                "Listed hosts run PostgreSQL themselves. With your own, use"
+                " `objstore cluster init --address ADDRESS` and then `objstore cluster join`."
             )
         if self._endpoints.use_tls and not current.tls.cert_file:
             raise Complaint("The URLs begin with https://, but this host has no certificate.")

@@ -91,7 +91,8 @@ def _inspect(
         # A known drive that is missing is not created again.
         is_named = path in (given or layout.named) and path not in errors
         if is_named and (not is_known or os.path.isdir(path)):
-            drive = replace(drive, warning=system_disk.warning(path))
+            named = path.parent if path.name == contents.DRIVE else path
+            drive = replace(drive, warning=system_disk.warning(named))
         drives.append(replace(drive, was_used=is_known or before is not None))
     return drives, recorded
 

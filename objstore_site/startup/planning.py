@@ -11,6 +11,7 @@ from objstore_core.base.wording import counted
 from objstore_site.startup import refusals
 from objstore_site.startup.facts import Comparison, DriveFacts, DriveState, Facts, LiveCopy, Server
 from objstore_site.startup.refusals import Refusal
+from storage_nodes.volumes import system_disk
 
 
 class Step(Enum):
@@ -159,7 +160,8 @@ def _remarks(facts: Facts) -> Iterator[str]:
         yield f"This store was copied from {facts.home.copy.original}."
     elif facts.home.moved_from:
         yield f"This store was moved from {facts.home.moved_from}."
-    yield from (one.warning for one in facts.drives if one.warning)
+    if warnings := [one.warning for one in facts.drives if one.warning]:
+        yield system_disk.joined(warnings)
     if (behind_s := (facts.clock.last_write or 0) - facts.clock.now) > TOLERANCE_S:
         hours = counted(round(behind_s / 3600), "hour")
         yield f"Warning: the clock is {hours} behind the store's last write. Check the time."

@@ -121,7 +121,7 @@ def _drives(facts: Facts) -> Iterator[Refusal]:
                 Reason.DRIVE_MUST_BE_ADDED,
                 f"This store keeps drives in its home, so {new[0]} cannot be named as a new one."
                 f" Start it with {_command(facts.invocation.command, '--home', home, *named)},"
-                " and then use `objstore drive add`.",
+                " and then use `objstore drive add PATH`.",
             )
 
 
@@ -132,7 +132,7 @@ def _keys(facts: Facts) -> Iterator[Refusal]:
             Reason.OTHER_CLUSTER,
             f"{home.path} is not the home of a host of the cluster {home.missed_cluster}, so"
             " nothing was changed. Mount that home or, if it is lost, replace this host with"
-            " `objstore cluster join`.",
+            " `objstore cluster join TOKEN DRIVE`.",
         )
     if keys.are_in_home:
         return
@@ -152,7 +152,7 @@ def _keys(facts: Facts) -> Iterator[Refusal]:
         yield Refusal(
             Reason.MEMBER_WITHOUT_KEYS,
             f"{start} Mount the home or, if it is lost, replace this host with"
-            " `objstore cluster join`.",
+            " `objstore cluster join TOKEN DRIVE`.",
         )
     if not keys.are_on_drives:
         yield Refusal(

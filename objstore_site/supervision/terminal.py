@@ -3,14 +3,17 @@
 from __future__ import annotations
 
 import shlex
+import shutil
 import sys
 from collections.abc import Mapping, Sequence
 from contextlib import suppress
 from pathlib import Path
 from time import monotonic
 
+from objstore_core.base import pasteable
 from objstore_core.base.config import Config
 from objstore_site.running import reachable
+from objstore_site.system.installation import REPOSITORY
 
 
 class Terminal:
@@ -25,94 +28,62 @@ class Terminal:
         self.last_step = f"{what} {how}"
         self._line(f"  {self._seconds():>6}  {what:<14} {how}")
 
+    def note(self, what: str, how: str) -> None:
+        """A step that every start takes. It is printed only after another step was."""
+        if self.last_step != "none":
+            self.step(what, how)
+
     def say(self, text: str) -> None:
         """A line of its own."""
         self._line(text)
 
     def complain(self, text: str) -> None:
         """Why it does not go on."""
-        print(f"objstore: {text}", file=sys.stderr, flush=True)
+        print(f"objstore: {pasteable.text(text)}", file=sys.stderr, flush=True)
 
     def summary(
         self,
         config: Config,
         credentials: Mapping[str, str],
         *,
-        servers: str,
-        drives: Sequence[Path],
+        servers: str = "",
+        drives: Sequence[Path] = (),
         durability: str,
         is_first_start: bool,
     ) -> None:
         """Where everything is, the key, what the store survives, and what to try.
 
         Secrets are shown only at the first start, and only on a terminal: other output is a log.
+        `servers` and `drives` are not shown.
         """
         file = config.home / "credentials.json"
         shows_secrets = is_first_start and sys.stdout.isatty()
 
-        def shown(name: str) -> str:
-            return credentials[name] if shows_secrets else f"in {_short(file)}"
-
-        def for_shell(name: str) -> str:
-            if shows_secrets or not credentials.get(name):
-                return shlex.quote(credentials.get(name) or "...")
-            return f"$(jq -r .{name} {shlex.quote(str(file))})"
-
-        endpoint, told = credentials["endpoint"], credentials["admin_password"]
-        password = (
-            f"password {shown('admin_password')}"
-            if told
-            else "with the password chosen in the console"
-        )
         scheme = "https" if config.tls.cert_file else "http"
         console = (
             config.console.url
             or f"{scheme}://{reachable(config.console.host)}:{config.console.port}"
         )
-        if Path(sys.argv[0]).name == "objstore":
-            aws, manage = "aws", "objstore"
-        else:
-            aws, manage = ".venv/bin/aws", ".venv/bin/python manage.py"
-        if "OBJSTORE_HOME" in config.explicit:
-            manage += f" --home {shlex.quote(str(config.home))}"
-        key, secret = credentials["access_key"], credentials["secret_key"]
-        no_key = f"unknown; create one with {manage} key create --tenant {config.cluster.tenant}"
-        login = f"AWS_ACCESS_KEY_ID={shlex.quote(key or '...')} AWS_SECRET_ACCESS_KEY={for_shell('secret_key')}"
+        password = credentials["admin_password"] if shows_secrets else f"in {_short(file)}"
+        if not credentials["admin_password"]:
+            password = "as chosen there"
         self._line(
             f"""
-objstore is ready after {self._seconds()}.
+objstore is ready after {self._seconds()}. Ctrl-C stops it.
+  S3         {credentials["endpoint"]}{_describe_swift(config, scheme)}{_describe_sftp(config)}
+  console    {console}/    user {credentials.get("admin_user") or "admin"}, password {password}
+{" ".join(durability.split())}
+Back up the keys, which you need to recover the store: `objstore keys export FILE`
 
-  S3         {endpoint}{_describe_swift(config, scheme)}{_describe_sftp(config)}
-  console    {console}/    user {credentials.get("admin_user") or "admin"}, {password}
-  REST API   {console}/api/v1/docs/
-  metrics    http://{reachable(config.metrics.host)}:{config.metrics.port}/metrics
-  nodes      {_describe_nodes(config, drives)}
-  servers    {servers}
-  home       {config.home}    logs in {_short(config.home / "logs")}, key in credentials.json
-
-  access key {key or no_key}
-  secret key {secret and shown("secret_key")}
-
-{durability}
-Back up {_short(config.crypto.master_key_file.parent)} with `objstore keys export FILE`: you need these keys to recover the store.
-
-Try, in another terminal:
-
-  export {login} AWS_DEFAULT_REGION={config.s3.region}
-  {aws} --endpoint-url {endpoint} s3 mb s3://photos
-  echo hello | {aws} --endpoint-url {endpoint} s3 cp - s3://photos/hello.txt
-  {aws} --endpoint-url {endpoint} s3 ls s3://photos
-  curl -H "Authorization: Bearer {for_shell("api_token")}" {console}/buckets/photos/objects
-  {manage} cluster status
-
-Ctrl-C stops everything; the next start continues with the same data.
-"""
+Try, in another terminal:"""
         )
+        for line in _examples(config, credentials, shows_secrets=shows_secrets):
+            self._line(f"  {line}")
 
     def _line(self, text: str) -> None:
         # A terminal that was closed keeps nobody from stopping what was started.
         with suppress(OSError):
-            print(text, flush=True)
+            print(pasteable.text(text), flush=True)
 
     def _seconds(self) -> str:
         return f"{monotonic() - self._began:.1f} s"
@@ -133,12 +104,30 @@ def _describe_swift(config: Config, scheme: str) -> str:
     return f"\n  Swift      {origin}/auth/v1.0"
 
 
-def _describe_nodes(config: Config, drives: Sequence[Path]) -> str:
-    cluster, port = config.cluster, config.nodes.port
-    if drives:
-        return f"one on port {port}, with {', '.join(map(_short, drives))}"
-    last_port = port + cluster.nodes - 1
-    return f"{cluster.nodes} zones with {cluster.drives} drives each, ports {port}-{last_port}"
+def _examples(config: Config, credentials: Mapping[str, str], *, shows_secrets: bool) -> list[str]:
+    program = _program("objstore", shlex.join([sys.executable, str(REPOSITORY / "manage.py")]))
+    home = f"--home {shlex.quote(str(config.home))}"
+    key, secret = credentials["access_key"], shlex.quote(credentials["secret_key"])
+    if not (key and credentials["secret_key"]):
+        return [f"{program} key create --tenant {shlex.quote(config.cluster.tenant)} {home}"]
+    if not shows_secrets:
+        file = shlex.quote(str(config.home / "credentials.json"))
+        script = """'import json;print(json.load(open(0))["secret_key"])'"""
+        reader = "jq -r .secret_key" if shutil.which("jq") else f"python3 -c {script} <"
+        secret = f'"$({reader} {file})"'
+    return [
+        f"export AWS_ACCESS_KEY_ID={shlex.quote(key)} AWS_SECRET_ACCESS_KEY={secret} AWS_DEFAULT_REGION={config.s3.region}",
+        f"{_program('aws', 'aws')} --endpoint-url {credentials['endpoint']} s3 mb s3://photos",
+        f"{program} status {home}",
+    ]
+
+
+def _program(name: str, otherwise: str) -> str:
+    """Another terminal may not have activated this environment."""
+    own = Path(sys.executable).with_name(name)
+    if (found := shutil.which(name)) and Path(found) != own:
+        return name
+    return shlex.quote(str(own)) if own.exists() else otherwise
 
 
 def _short(path: Path) -> str:

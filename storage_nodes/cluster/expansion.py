@@ -118,7 +118,7 @@ def _local_node(name: str | None) -> Node:
     if node is None:
         which = f"node named {name}" if name else "node"
         raise InvalidArgument(
-            f"No {which} runs on this host. Run `objstore drive add` on its host."
+            f"No {which} runs on this host. Run `objstore drive add PATH` on its host."
         )
     return node
 

@@ -22,6 +22,7 @@ from objstore_core.base import notices
 from objstore_core.base.config import Config, Nodes
 from objstore_core.base.db.pools import MISC, Lanes
 from objstore_core.base.errors import DriveGone, StoreError
+from objstore_core.base.io import pauses
 from storage_nodes.cluster.placement import machine_of, pack_size
 from storage_nodes.node.disk import Disk
 from storage_nodes.node.host import this_host
@@ -188,6 +189,8 @@ class Inventory:
         self.is_database_outdated = bool(rows and rows[0][-2]) and not self._serves_outdated
         if self.is_database_outdated:
             notices.signal_outdated(self._home)
+        active = (one for one in self.drives.values() if one.state == "active")
+        pauses.is_space_short = any(10 * one.free_bytes < one.size_bytes for one in active)
         self._healthy = [one for one in self.drives.values() if one.can_take(self._segment_size)]
         await self._routes.forget_all_but(self.drives)
         await self._routes.probe(self.drives)

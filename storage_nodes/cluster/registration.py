@@ -93,7 +93,9 @@ def register_node(
 def cluster_key() -> NodeKey:
     """This host's node key. It is created only for a new cluster, and must be the other nodes'."""
     file = config().nodes.key_file
-    remedy = "Use `objstore cluster join`, or copy the keys directory from another host."
+    remedy = (
+        "Use `objstore cluster join TOKEN DRIVE`, or copy the keys directory from another host."
+    )
     if not file.exists() and Node.objects.exists():
         raise ConfigurationError(f"This cluster has nodes, but {file} is missing. {remedy}")
     key = load_or_create(file)

@@ -109,7 +109,7 @@ def advice(number: int, path: str, state: str, reason: str) -> tuple[str, str]:
             f"Drive {number} at {path} takes no writes after {reason}.",
             f"Correct that. If the fence stays, run `objstore drive clear-fence {number}`.",
         )
-    problem = f"Drive {number} at {path} is missing. {reason}".strip()
+    problem = f"Drive {number} at {path} is missing. {reason}".rstrip(". ") + "."
     if reason == REPLACED:
         return problem, "Follow that with `objstore jobs list --family repair`."
     if added_drives.NOT_COPIED in Path(path).parts:

@@ -27,3 +27,8 @@ def warning(path: Path) -> str:
         what = "does not exist, and is created on" if is_new else "is on"
         return f"Warning: the drive {path} {what} the system disk. {REMEDY}"
     return f"Warning: the drive {path} does not exist, and is created. {REMEDY}" if is_new else ""
+
+
+def joined(warnings: list[str]) -> str:
+    """The warnings of several drives as one line."""
+    return " ".join(warnings).replace(f". {REMEDY} Warning:", ";")

@@ -152,7 +152,7 @@ class Host:
             text=True,
             timeout=300,
             check=False,
-            start_new_session=True,  # a niced command would starve beside the other processes of ours
+            start_new_session=True,  # a niced command would starve beside our other processes
         )
         return json.loads(done.stdout) if done.stdout.strip() else {"error": done.stderr}
 

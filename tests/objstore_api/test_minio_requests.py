@@ -58,6 +58,24 @@ def test_a_proxy_may_drop_no_signed_header_but_expect(api, bucket, name, status)
     assert api.site.send_s3(plain("PUT", target_of(url), b"data")).status == status
 
 
+@pytest.mark.parametrize(("signed", "status"), [("identity", 200), ("br", 403)])
+def test_a_proxy_may_replace_a_signed_identity_encoding(api, bucket, signed, status):
+    headers = {"accept-encoding": signed, "expect": "100-continue"}
+    url = api.signer.presign("PUT", f"{ENDPOINT}/{bucket}/a", expires_s=600, headers=headers)
+    request = plain("PUT", target_of(url), b"data").with_header(b"accept-encoding", b"gzip, br")
+    assert api.site.send_s3(request).status == status
+
+
+def test_only_a_browser_is_sent_to_the_dashboard(api, bucket):
+    def statuses(agent):
+        requests = (plain("GET", path) for path in ("/", "/login", "/browser/", f"/{bucket}"))
+        wanting = (one.with_header(b"accept", b"text/html,*/*") for one in requests)
+        return [api.site.send_s3(one.with_header(b"user-agent", agent)).status for one in wanting]
+
+    assert statuses(b"Mozilla/5.0") == [307, 307, 307, 403]
+    assert statuses(b"Java/17") == [403, 404, 404, 403]
+
+
 def test_a_put_without_a_length_is_empty_only_under_the_setting(api, s3, bucket):
     url = api.signer.presign("PUT", f"{ENDPOINT}/{bucket}/a", expires_s=600)
     request = plain("PUT", target_of(url)).without_header(b"content-length")

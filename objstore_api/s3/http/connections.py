@@ -17,7 +17,7 @@ from itertools import islice
 from objstore_api.s3.http import unsent
 from objstore_api.s3.http.connection import READ_BYTES, Connection
 from objstore_api.s3.http.exchange import Application, bare_refusal
-from objstore_core.base.io import descriptors
+from objstore_core.base.io import descriptors, pauses
 from objstore_core.base.observability import metrics
 
 log = logging.getLogger("s3.connections")
@@ -81,8 +81,12 @@ class Connections:
         while True:
             await asyncio.sleep(every_s)
             now = asyncio.get_running_loop().time()
+            is_crowded = 2 * len(self.open) > min(self._most, self._descriptors // 2)
+            stall_s = self._stall_s
+            if self.open and not (is_crowded or self.is_stopping):
+                stall_s = pauses.limit_s(stall_s)
             for one in list(self.open):
-                one.look(now, self._keep_alive_s, self._head_s, self._stall_s)
+                one.look(now, self._keep_alive_s, self._head_s, stall_s)
 
     async def stop(self) -> None:
         """Take no further requests; return when those under way have been answered."""

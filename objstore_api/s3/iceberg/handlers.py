@@ -214,8 +214,10 @@ def _storage(request: Request, region: str) -> dict[str, str]:
     call, configured = request.call, config().s3.url.lower().rstrip("/")
     is_secure = call.secure or configured == f"https://{call.host.lower()}"
     is_secure = is_secure or call.headers.get("x-forwarded-proto") == "https"
+    # ClickHouse appends the bucket's name directly, while other engines add a slash themselves.
+    slash = "/" if call.headers.get("user-agent", "").startswith("ClickHouse") else ""
     return {
-        "s3.endpoint": f"{'https' if is_secure else 'http'}://{call.host}",
+        "s3.endpoint": f"{'https' if is_secure else 'http'}://{call.host}{slash}",
         "s3.path-style-access": "true",
         "s3.region": region,
         "client.region": region,

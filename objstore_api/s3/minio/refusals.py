@@ -15,7 +15,7 @@ _ADVICE = {
     FORCE_DELETE: "Delete each version by its id, as `mc rm --versions` does.",
     "x-minio-extract": "Download the archive, or upload its files as objects.",
 }
-_REPLICATION = "Use `objstore replication`."
+_REPLICATION = "Use `objstore replication --help`."
 _BUCKET_PARAMETERS = {
     "replication-metrics": _REPLICATION,
     "replication-reset": _REPLICATION,

@@ -107,7 +107,7 @@ class S3:
     queue_timeout_s: float = setting("10", "How long a new request waits for its turn, or for memory, before it gets 503 SlowDown.", kind=text.number)
     retry_after_s: int = setting("1", "Seconds in the `Retry-After` header of a 503.", kind=text.positive)
     max_skew_s: int = setting("900", "Maximum clock skew of a signed request.", kind=text.positive)
-    idle_timeout_s: float = setting("60", "Idle timeout while transferring a body.", kind=text.positive_number)
+    idle_timeout_s: float = setting("60", "Idle timeout while transferring a body. Unless you set it, a [paused download](memory.md#paused-downloads) is kept longer.", kind=text.positive_number)
     keep_alive_s: float = setting("75", "How long a connection may stay open without a request.", kind=text.positive_number)
     stall_timeout_s: float = setting("25", "A request that waits this long for drives or the database without any progress fails with 503.", kind=text.positive_number)
     signature_v2: bool = setting("true", "Accept AWS Signature Version 2, in the header and in presigned URLs.")

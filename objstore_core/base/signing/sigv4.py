@@ -201,6 +201,11 @@ def _other_headers(headers: Mapping[str, str], signed: list[str]) -> Iterator[Ma
     folded = {name: header_text.with_spaces_folded(name, value) for name, value in values.items()}
     if folded != values:
         yield folded
+    if values.get("accept-encoding", "identity") != "identity":
+        # AWS's Go SDK signs this value, and proxies replace it. No signed response is encoded.
+        yield values | {"accept-encoding": "identity"}
+        if folded != values:
+            yield folded | {"accept-encoding": "identity"}
 
 
 def _other_spellings(raw_path: bytes, raw_query: bytes) -> Iterator[tuple[bytes, bytes]]:

@@ -88,7 +88,9 @@ def update(
     with transaction.atomic():
         if oidc_subject is not None and oidc_subject != account.oidc_subject:
             if oidc_subject and (login.is_staff or login.is_superuser):
-                raise AccessDenied("Link a Django admin user with `objstore oidc link`.")
+                raise AccessDenied(
+                    "Link a Django admin user with `objstore oidc link USERNAME SUBJECT`."
+                )
             linked_logins.link(account, oidc_subject, by.actor)
         if password is not None:
             login.save(update_fields=["password"])

@@ -382,5 +382,5 @@ def _require_empty() -> None:
     if owned:
         raise InvalidRequest(
             f"Only an empty store can join, and this one has {', '.join(sorted(owned))}. Use"
-            " `objstore import` to bring data into a namespace."
+            " `objstore import REMOTE` to bring data into a namespace."
         )

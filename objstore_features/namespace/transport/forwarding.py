@@ -13,7 +13,7 @@ import msgspec
 
 from objstore_core.base.config import config
 from objstore_core.base.errors import CellUnavailable
-from objstore_core.base.io import transfers
+from objstore_core.base.io import pauses, transfers
 from objstore_core.base.io.incoming import Receive
 from objstore_core.base.io.window import SMALLEST, Window
 from objstore_core.base.observability import metrics
@@ -180,10 +180,8 @@ class _Relay:
             metrics.namespace_bytes.add(("in",), by=len(piece))
             self._window.sending(len(piece))
             has_more = not connection.is_drained
-            async with asyncio.timeout(config().s3.idle_timeout_s):
-                await self._send(
-                    {"type": "http.response.body", "body": piece, "more_body": has_more}
-                )
+            message = {"type": "http.response.body", "body": piece, "more_body": has_more}
+            await pauses.wait_for_client(self._send(message), config().s3.idle_timeout_s)
             if not has_more:
                 return
 

@@ -33,7 +33,9 @@ class Standby(Resource):
         # After a failover, the former home becomes the standby when it returns.
         entry = NamespaceEntry.objects.filter(id=bucket.id).first()
         if other := (current[self.section] if current else entry and entry.failed_from):
-            raise Skipped(f"Its other copy is in {other}. Use `objstore bucket set --standby`.")
+            raise Skipped(
+                f"Its other copy is in {other}. Use `objstore bucket set NAME --standby CELL`."
+            )
         try:
             placing.change_standby(here, bucket, cell, ACTOR)
         except CellUnavailable as error:

@@ -178,7 +178,9 @@ class Command(StoreCommand):
         if options["drive"] or options["node"]:
             raise CommandError("In a highly available cluster, each host offers its own drives.")
         if options["no_roll_forward"]:
-            raise CommandError("In a highly available cluster, use `objstore backup restore --to`.")
+            raise CommandError(
+                "In a highly available cluster, use `objstore backup restore --to TIME`."
+            )
         site.directory.mkdir(mode=0o711, exist_ok=True)
         with merge_lock(site).open("w") as lock:
             if not locks.try_lock(lock.fileno()):

@@ -24,5 +24,5 @@ def test_secrets_are_shown_only_on_a_terminal_at_the_first_start(
 
     banner = capsys.readouterr().out
     shown = {name for name, secret in SECRETS.items() if secret in banner}
-    assert shown == (set(SECRETS) if is_terminal and is_first_start else set())
+    assert shown == (SECRETS.keys() - {"api_token"} if is_terminal and is_first_start else set())
     assert shown or str(config().home / "credentials.json") in banner
