@@ -15,8 +15,16 @@ site.site_header = "objstore"
 site.site_title = "objstore"
 site.index_title = "Administration"
 
+handler404 = "objstore_api.dashboard.pages.more.not_found"
 urlpatterns = [
     path("", RedirectView.as_view(url="/ui/")),
+    # Bookmarks of MinIO's console.
+    re_path(r"^login/?$", RedirectView.as_view(url="/ui/")),
+    re_path(
+        r"^browser/(?P<name>[a-z0-9][a-z0-9.-]+)(?:/|$)",
+        RedirectView.as_view(url="/ui/buckets/%(name)s/"),
+    ),
+    re_path(r"^browser/?$", RedirectView.as_view(url="/ui/buckets/")),
     path("ui/", include("objstore_api.dashboard.urls")),
     path("oauth_callback", CallbackView.as_view(), name="oauth_callback"),
     path("admin/", site.urls),

@@ -26,6 +26,7 @@ from rest_framework.exceptions import APIException
 from objects.access.requester import Requester
 from objects.services.reports.capabilities import Capabilities, capabilities
 from objects.values.client import ClientInfo
+from objstore_api.dashboard import navigation
 from objstore_api.dashboard.form_fields import MAX_LISTED_BUCKETS
 from objstore_api.dashboard.local_time import UtcApi, zone_of
 from objstore_api.rest import problems
@@ -37,20 +38,6 @@ from objstore_core.tenants.roles import Identity
 
 TENANT_SESSION_KEY = "dashboard_tenant"
 EXPECTED_ERRORS = (StoreError, APIException, Http404, ObjectDoesNotExist, DataError)
-
-# Section, label, URL, icon and least role.
-_NAVIGATION = (
-    ("overview", "Overview", "/ui/", "gauge", Role.TENANT_USER),
-    ("buckets", "Buckets", "/ui/buckets/", "database", Role.TENANT_USER),
-    ("access", "Access", "/ui/access/", "key-round", Role.TENANT_USER),
-    ("encryption", "Encryption", "/ui/encryption/", "lock", Role.TENANT_ADMIN),
-    ("integrations", "Integrations", "/ui/integrations/", "plug", Role.TENANT_ADMIN),
-    ("cluster", "Cluster", "/ui/cluster/", "server", Role.OPERATOR),
-    ("jobs", "Jobs", "/ui/jobs/", "list-checks", Role.OPERATOR),
-    ("tiering", "Tiering", "/ui/tiering/", "layers", Role.OPERATOR),
-    ("cells", "Cells", "/ui/cells/", "network", Role.OPERATOR),
-    ("graphql", "GraphQL", "/ui/graphql/", "braces", Role.TENANT_USER),
-)
 
 
 def describe_error(error: Exception) -> tuple[int, str]:
@@ -158,7 +145,7 @@ class PageView(View):
     ) -> HttpResponse:
         shared: dict[str, Any] = {"view": self}
         if hasattr(self, "identity"):
-            entries = [entry[:4] for entry in _NAVIGATION if entry[4] in self.identity.roles]
+            entries = navigation.main_menu(self.identity.roles, self.section)
             shared |= {"identity": self.identity, "navigation": entries}
             try:
                 shared["current_tenant"] = self.tenant.name

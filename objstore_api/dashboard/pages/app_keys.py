@@ -29,7 +29,11 @@ class AppKeyView(AccessView):
         return named or super().chosen_tenant
 
     def get(self, request: HttpRequest) -> HttpResponse:
-        form = NewAppKeyForm(self.api, "app-keys", initial={"buckets": request.GET.get("bucket")})
+        initial = {
+            name: request.GET.get(name) for name in ("name", "access") if name in request.GET
+        }
+        initial["buckets"] = request.GET.get("bucket")
+        form = NewAppKeyForm(self.api, "app-keys", initial=initial)
         cast(BucketsField, form.fields["buckets"]).offer(self.bucket_names)
         if form.is_valid():
             with errors_into(form):

@@ -6,8 +6,10 @@ from typing import Any
 from urllib.parse import quote
 
 from django.http import HttpRequest, HttpResponse
+from django.http.request import split_domain_port
 
 from buckets import directory
+from objects.services.presign import public_endpoint
 from objects.services.reports import space_use, usage
 from objstore_api.dashboard import attention
 from objstore_api.dashboard.charts import chart_context
@@ -16,6 +18,7 @@ from objstore_api.dashboard.templatetags.durations import duration
 from objstore_api.dashboard.templatetags.ui import number, size
 from objstore_api.dashboard.views import PageView
 from objstore_core.base import clock
+from objstore_core.base.config import config
 from objstore_core.base.errors import InvalidArgument
 from objstore_core.tenants.models import Role
 from objstore_features.activity import capacity, traffic
@@ -45,6 +48,8 @@ class OverviewView(PageView):
         totals = usage.of_tenants(tenants.values_list("id", flat=True)).values()
         context = {
             "title": "Overview",
+            "endpoint": public_endpoint(split_domain_port(request.get_host())[0]),
+            "region": config().s3.region,
             "ranges": RANGES,
             "range": chosen,
             "charts": _charts(points, step_s) if any(point.requests for point in points) else [],

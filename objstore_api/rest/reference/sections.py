@@ -62,6 +62,7 @@ SECTIONS = (
         "Nodes, drives, the default storage policy and compression.",
         "cluster default_policy compression",
     ),
+    Section("Health", "The store's problems, and who is told about them.", "health"),
     Section("Durability", "Which failures stored data survives.", "durability"),
     Section("Database backups", "Backups of the metadata.", "backups"),
     Section("Namespace", "Several stores that act as one.", "namespace"),

@@ -183,6 +183,24 @@ def describe(remote: Remote) -> dict[str, Any]:
     }
 
 
+def enable_versioning(name: str, bucket: str, *, may_change: bool, actor: str) -> None:
+    """Raises `InvalidRequest` unless the remote's bucket has versioning afterwards."""
+    advice = f"Turn on versioning in {bucket} at {name}."
+    try:
+        with closing(RemoteClient(find(name))) as client:
+            if client.get_bucket_versioning(Bucket=bucket).get("Status") == "Enabled":
+                return
+            if not may_change:
+                raise InvalidRequest(f"{advice} Only an operator can do that from here.")
+            client.put_bucket_versioning(
+                Bucket=bucket, VersioningConfiguration={"Status": "Enabled"}
+            )
+    except CLIENT_ERRORS as error:
+        reason = error_code(error) or "no answer"
+        raise InvalidRequest(f"{advice} That failed from here, with {reason}.") from error
+    audit.record(actor, "remote.enable_versioning", name, bucket=bucket)
+
+
 def probe(remote: Remote) -> bool:
     """Find out whether the remote is an objstore; `InvalidRequest` if its key does not work.
 

@@ -73,6 +73,12 @@ class SettingsForm(forms.Form):
         """If the change cannot be undone: a `template` that shows its effect, and its context."""
         return {}
 
+    def before_save(self, view: BucketPage) -> None:
+        """Make the other changes that a rule needs."""
+
+    def after_save(self, view: BucketPage) -> None:
+        """Follow up on a change that was stored."""
+
     def is_confirmed(self, view: BucketPage) -> bool:
         """Whether the user has seen and confirmed exactly this change."""
         return self.data.get("previewed") == digest_of(self.document())
@@ -106,6 +112,7 @@ class SettingsPage(BucketPage):
                     form.question = review | {"digest": digest_of(form.document())}
                     return self.overview(form)
                 self.save(kind.part, form.document(), form.cleaned_data["etag"])
+                form.after_save(self)
                 return self.done(f"{kind.title}: saved.", self.url(self.tab))
         return self.overview(form)
 
@@ -216,7 +223,9 @@ class RulesPage(SettingsPage):
                 rule = form.document()
                 if review := self.review(rule):
                     return self.show(self.editor_template, form=form, **review)
+                form.before_save(self)
                 self.save(self.rule_form.part, self.to_document([*before, rule, *after]), etag)
+                form.after_save(self)
                 return self.done(f"Saved the {self.noun}.", self.url(self.tab))
         return self.show(self.editor_template, form=form)
 

@@ -128,6 +128,9 @@ class NewBucketView(PageView):
                 self.api.put(f"buckets/{name}/versioning", {"enabled": True})
             except AccessDenied:
                 messages.warning(self.request, "Versioning is off: you may not enable it.")
+        if self.request.GET.get("then") == "key":
+            query = f"bucket={name}&name={name}&access=read-write"
+            return self.done(f"Created {name}.", f"{reverse('ui:app_key')}?{query}")
         return self.done(f"Created {name}.", reverse("ui:bucket_objects", args=[name]))
 
 

@@ -6,6 +6,7 @@ from collections.abc import Sequence
 from typing import Any
 
 from django import forms
+from django.contrib import messages
 from django.db.models import Q
 from django.http import HttpRequest, HttpResponse
 
@@ -23,8 +24,10 @@ from objstore_api.dashboard.pages.buckets.fields import (
 )
 from objstore_api.dashboard.router import page
 from objstore_api.rest.configuration import Json
-from objstore_core.base.errors import InvalidArgument
+from objstore_core.base.errors import InvalidArgument, InvalidRequest
+from objstore_core.base.names import is_bucket_name
 from objstore_features.replication.models import Remote
+from objstore_features.replication.peers.remotes import enable_versioning
 
 # The fields of a rule that the form does not show, and keeps.
 _KEPT = ("account", "metrics", "metrics_minutes", "replication_time", "replication_time_minutes")
@@ -35,7 +38,9 @@ class ReplicationForm(SettingsForm):
 
     id = exact_text("Name")
     remote = forms.ChoiceField()
-    bucket = forms.CharField(label="Destination bucket", help_text="It must keep versions.")
+    bucket = forms.CharField(label="Destination bucket")
+    existing_objects = flag("Also send existing objects", initial=True)
+    versioning = flag("Turn on versioning in both buckets", help_text="Replication needs it.")
     prefix: Any = exact_text("Prefix")
     priority = number("Priority", 0, help_text="The highest matching rule applies.")
     storage_class = forms.CharField(label="Storage class of replicas", required=False)
@@ -43,7 +48,6 @@ class ReplicationForm(SettingsForm):
         label="KMS key of replicas", required=False, help_text="For objects encrypted with SSE-KMS."
     )
     tags = TagsField(label="Only objects with these tags", required=False)
-    existing_objects = flag("Also send existing objects")
     delete_markers = flag("Replicate deletes")
     version_deletes = flag("Replicate permanent deletes of versions")
     ignore_replicas = flag("Do not replicate changes of replicas' tags, ACLs and locks")
@@ -64,9 +68,37 @@ class ReplicationForm(SettingsForm):
         self.initial["ignore_replicas"] = self.initial.get("replica_modifications") is False
         if destination := self.initial.get("destination"):
             self.initial["remote"], self.initial["bucket"] = parse_destination(destination)
+        self.initial["versioning"] = not destination
+
+    def before_save(self, view: BucketPage) -> None:
+        names = [view.bucket]
+        if not self.cleaned_data["versioning"]:
+            return
+        if not self.cleaned_data["remote"]:
+            names.append(self.cleaned_data["bucket"])
+            if names[1] == view.bucket or not is_bucket_name(names[1]):
+                raise InvalidArgument("The destination must be the name of another bucket.")
+        # Both are read first, so that a mistyped name changes nothing.
+        paths = {name: f"buckets/{name}/versioning" for name in names}
+        for name, found in {name: view.api.get(path) for name, path in paths.items()}.items():
+            if not found["enabled"]:
+                limits = {key: found[key] for key in ("max_versions", "retention_days")}
+                view.api.put(paths[name], {"enabled": True, **limits})
+                messages.success(view.request, f"Turned on versioning in {name}.")
+
+    def after_save(self, view: BucketPage) -> None:
+        remote, bucket = self.cleaned_data["remote"], self.cleaned_data["bucket"]
+        if remote and self.cleaned_data["versioning"]:
+            try:
+                enable_versioning(
+                    remote, bucket, may_change=view.identity.is_operator, actor=view.identity.actor
+                )
+            except InvalidRequest as error:
+                messages.warning(view.request, error.message)
 
     def document(self) -> Json:
         rule = super().document()
+        del rule["versioning"]
         service = f"objstore:s3:{rule.pop('remote')}" if "remote" in rule else "aws:s3:"
         rule["destination"] = f"arn:{service}::{rule.pop('bucket')}"
         if rule.pop("ignore_replicas"):

@@ -16,6 +16,7 @@ from objstore_api.dashboard.pages.buckets.fields import (
     number,
 )
 from objstore_api.dashboard.pages.buckets.forecast import forecast
+from objstore_api.dashboard.pages.buckets.public_downloads import PublicDownloadsForm
 from objstore_api.dashboard.router import page
 from objstore_api.rest.configuration import Json
 from objstore_features.namespace import membership
@@ -77,7 +78,7 @@ class BucketTagsForm(SettingsForm):
 @page("buckets/<str:bucket>/settings/", "bucket_settings")
 class GeneralSettingsView(SettingsPage):
     tab = template = "settings"
-    cards = (VersioningForm, StorageForm, BucketTagsForm)
+    cards = (VersioningForm, PublicDownloadsForm, StorageForm, BucketTagsForm)
 
     def context(self) -> Json:
         context = {
