@@ -92,7 +92,6 @@ nav:
       - Report a vulnerability: repository/SECURITY.md
   - Operate:
       - how-to/notifications.md
-      - problems.md
       - monitoring.md
       - how-to/drives.md
       - how-to/default-policy.md
@@ -109,6 +108,7 @@ nav:
   - Reference:
       - commands.md
       - configuration.md
+      - problems.md
       - python-api.md
       - outbound.md
       - server-upgrades.md

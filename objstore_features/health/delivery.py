@@ -18,6 +18,7 @@ import certifi
 import urllib3
 
 from objstore_core.base.config import environment
+from objstore_core.base.io import linux
 from objstore_core.base.isolation import python_command
 from objstore_core.base.outbound import for_urllib3, policy
 from objstore_features.health.addresses import Address
@@ -96,7 +97,7 @@ def _run(request: bytes, urls: list[str]) -> subprocess.CompletedProcess[bytes]:
     exceptions = (variables.get("no_proxy"), variables.get("NO_PROXY"), *map(_direct_host, urls))
     variables["no_proxy"] = ",".join(dict.fromkeys(filter(None, exceptions)))
     system = variables.get("REQUESTS_CA_BUNDLE") or ssl.get_default_verify_paths().cafile
-    with os.fdopen(os.memfd_create("authorities"), "wb", buffering=0) as bundle:
+    with os.fdopen(linux.memory_file("authorities"), "wb", buffering=0) as bundle:
         for file in (Path(system or certifi.where()), *policy.authority_files()):
             with suppress(OSError):  # an unreadable file may be the problem to report
                 bundle.write(file.read_bytes() + b"\n")

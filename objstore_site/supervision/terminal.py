@@ -64,7 +64,7 @@ class Terminal:
             config.console.url
             or f"{scheme}://{reachable(config.console.host)}:{config.console.port}"
         )
-        password = credentials["admin_password"] if shows_secrets else f"in {_short(file)}"
+        password = credentials["admin_password"] if shows_secrets else f"in {file}"
         if not credentials["admin_password"]:
             password = "as chosen there"
         self._line(
@@ -72,9 +72,8 @@ class Terminal:
 objstore is ready after {self._seconds()}. Ctrl-C stops it.
   S3         {credentials["endpoint"]}{_describe_swift(config, scheme)}{_describe_sftp(config)}
   console    {console}/    user {credentials.get("admin_user") or "admin"}, password {password}
-{" ".join(durability.split())}
+{durability}
 Back up the keys, which you need to recover the store: `objstore keys export FILE`
-
 Try, in another terminal:"""
         )
         for line in _examples(config, credentials, shows_secrets=shows_secrets):
@@ -128,11 +127,3 @@ def _program(name: str, otherwise: str) -> str:
     if (found := shutil.which(name)) and Path(found) != own:
         return name
     return shlex.quote(str(own)) if own.exists() else otherwise
-
-
-def _short(path: Path) -> str:
-    """Relative to where we stand, when that is shorter."""
-    try:
-        return str(path.relative_to(Path.cwd()))
-    except ValueError:
-        return str(path)

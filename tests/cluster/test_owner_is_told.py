@@ -39,9 +39,11 @@ def test_six_faults():
 
 @contextmanager
 def dead_disk(store, disks):
+    former = os.open(store.disks[2], os.O_RDONLY)  # so that the new disk is another device
     disks.fail(store.disks[2])
     yield "drive-down"
     disks.replace(store.disks[2])
+    os.close(former)
 
 
 @contextmanager

@@ -115,7 +115,7 @@ def _merge(here: Membership, mirror: Mirror) -> Iterator[None]:
     if entry is None:
         raise InvalidBucketState(
             "The bucket was deleted before this copy could be merged. Open the copy under another"
-            " name with `objstore namespace resolve NAME`."
+            " name with `objstore namespace resolve NAME --rename NEW_NAME`."
         )
     if entry.cell == here.cell:
         raise OperationAborted("This copy is about to become the home.")
@@ -303,8 +303,8 @@ def _verify(here: Membership, mirror: Mirror) -> Iterator[None]:
     entry = NamespaceEntry.objects.filter(id=mirror.bucket_id).first()
     if entry is None:
         raise InvalidBucketState(
-            "The bucket was deleted or forgotten before its move was verified. Open or remove this"
-            " copy with `objstore namespace resolve NAME`."
+            "The bucket was deleted or forgotten before its move was verified. Open this copy"
+            " with `objstore namespace resolve NAME --open`, or remove it with `--discard`."
         )
     # The new home may have failed over to its standby since.
     home = mirror.cell if entry.cell == here.cell else entry.cell

@@ -32,7 +32,7 @@ def test_the_public_switch_leaves_other_statements_alone(client, s3, bucket):
     read = {"Effect": "Allow", "Principal": "*", "Action": "s3:GetObject", "Resource": objects}
     deny = read | {"Effect": "Deny", "Resource": f"{objects}.key"}
     for is_on in (False, True, False):
-        assert "saved" in switch(client, bucket, is_on)
+        assert "downloads: saved" in switch(client, bucket, is_on)
     store(deny)
     for is_on, expected in ((True, [deny, read]), (True, [deny, read]), (False, [deny])):
         switch(client, bucket, is_on)
@@ -50,7 +50,7 @@ def test_the_public_switch_leaves_other_statements_alone(client, s3, bucket):
 @pytest.mark.parametrize("block", ["BlockPublicPolicy", "RestrictPublicBuckets"])
 def test_the_switch_does_not_pretend_to_work_under_a_block(client, s3, bucket, block):
     s3.put_public_access_block(Bucket=bucket, PublicAccessBlockConfiguration={block: True})
-    assert "saved" not in switch(client, bucket, True)
+    assert "downloads: saved" not in switch(client, bucket, True)
 
 
 def test_a_replication_rule_turns_versioning_on_unless_its_bucket_is_missing(client, s3, bucket):
