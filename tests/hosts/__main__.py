@@ -11,10 +11,12 @@ import tempfile
 import threading
 import time
 import traceback
+from collections import Counter
 from contextlib import closing, suppress
 from itertools import count, pairwise
 from pathlib import Path
 
+import psutil
 from botocore.exceptions import BotoCoreError, ClientError
 
 from objstore_site.failover.reports import read_view
@@ -78,6 +80,17 @@ class Run:
         assert not any(verified["lost"].values()), verified
         times = [began, *(at for at, by, _ in self._acknowledged if at > began and by in others)]
         return max(later - earlier for earlier, later in pairwise(times))
+
+    def measure_idle(self, wait_s):
+        self.ended.set()
+        time.sleep(wait_s)
+        for host in self.cluster.hosts:
+            sizes = Counter()
+            for process in host.processes():
+                with suppress(psutil.Error):
+                    sizes[process.name()] += process.memory_full_info().pss / (1 << 20)
+            parts = ", ".join(f"{name} {size:.0f}" for name, size in sizes.most_common())
+            print(f"{host.name} idles in {sizes.total():.0f} MiB: {parts}", flush=True)
 
     def read_back(self, host, since=0.0):
         for key in [key for at, _, key in self._acknowledged if at > since]:
@@ -152,6 +165,8 @@ def _play_on_one_cluster(rounds, options, logs):
                     print(f"  passed in {took_s:.0f} s; writes paused {gap_s:.0f} s", flush=True)
                     del rounds[0]
                 run.read_back(cluster.hosts[0])
+                if options.idle_s:
+                    run.measure_idle(options.idle_s)
             finally:
                 run.ended.set()
                 _keep_logs(cluster, logs)
@@ -165,6 +180,7 @@ def main():
     parser.add_argument("--slice", type=parse_slice, default="1/1", help="K/N of the rounds")
     parser.add_argument("--seed", type=int, default=0, help="chooses the order, hosts and files")
     parser.add_argument("--home-on-drive", action="store_true", help="as without OBJSTORE_HOME")
+    parser.add_argument("--idle-s", type=int, help="then wait, and print each host's memory")
     parser.add_argument("--logs", type=Path, default=Path("build/hosts"))
     options = parser.parse_args()
     rounds = options.round or random.Random(options.seed).sample(ROUNDS, len(ROUNDS))
