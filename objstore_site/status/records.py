@@ -61,9 +61,13 @@ def add_service(report: Report, config: Config, cluster: dict[str, Any]) -> None
     if earliest := window.earliest_whole_restore():
         report.whole_restore_from = f"{earliest + timedelta(seconds=1):%Y-%m-%dT%H:%M:%SZ}"
     report.problems += _of_drives(cluster)
-    for one in (*service.members.problems(), *service.problems(), *database_disks.problems()):
+    for one in (*service.members.problems(), *service.problems()):
         level = level_of(one.is_critical)
         report.problems.append(Problem(level, one.text, one.fix, one.code, one.subject))
+    for disk in database_disks.problems():
+        code = "database-disk-full" if disk.is_critical else "database-disk-low"
+        level = level_of(disk.is_critical)
+        report.problems.append(Problem(level, disk.text, disk.fix, code, disk.disk))
     for closed in conflicts.current():
         subject = subject_of(closed.fix)
         report.problems.append(

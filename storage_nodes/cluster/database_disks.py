@@ -54,6 +54,7 @@ class Problem:
     text: str
     fix: str
     is_critical: bool
+    disk: str = ""
 
 
 class Watcher:
@@ -128,8 +129,7 @@ def problems() -> list[Problem]:
         if is_critical:
             text += " Writes are refused." if refuses else " That standby may stop."
         fix = "Free space on that file system or enlarge it. Never delete files in pg_wal."
-        code = "database-disk-full" if is_critical else "database-disk-low"
-        found.append(Problem(text, fix, is_critical, code, disk.name))
+        found.append(Problem(text=text, fix=fix, is_critical=is_critical, disk=disk.name))
     return found
 
 

@@ -29,6 +29,7 @@ async def wait_for_client(sending: Awaitable[None], idle_s: float) -> None:
     """Raises `TimeoutError` once the pause is longer than the limit of that moment."""
     loop = asyncio.get_running_loop()
     began = loop.time()
+    timer: asyncio.TimerHandle
 
     def look() -> None:
         nonlocal timer
