@@ -52,6 +52,8 @@ class Directory(Protocol):
 
     def require_confirmed(self, name: str) -> None: ...
 
+    def unconfirmed_ids(self) -> list[UUID]: ...
+
 
 def joined() -> Directory | None:
     """None unless this cell belongs to a namespace."""
@@ -70,6 +72,11 @@ def require_confirmed(*names: str | None) -> None:
     if (namespace := joined()) is not None:
         for name in filter(None, names):
             namespace.require_confirmed(name)
+
+
+def unconfirmed_ids() -> list[UUID]:
+    """The buckets that may have failed over. Their rules and locks here may be outdated."""
+    return [] if (namespace := joined()) is None else namespace.unconfirmed_ids()
 
 
 def listed() -> QuerySet[Bucket] | QuerySet[NamespaceEntry]:

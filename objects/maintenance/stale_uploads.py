@@ -35,12 +35,13 @@ def stale_uploads(older_than_s: float, after: UUID, limit: int) -> list[UUID]:
             " - make_interval(secs => %s) AND id > %s"
             " AND (headers ? %s OR NOT EXISTS (SELECT FROM bucket_document d"
             " WHERE d.bucket_id = upload.bucket_id AND d.kind IN (%s, %s)))"
-            " ORDER BY id LIMIT %s",
+            " AND bucket_id <> ALL (%s::uuid[]) ORDER BY id LIMIT %s",
             older_than_s,
             after,
             STAGED_HEADER,
             directory.ROLE,
             CONFLICT,
+            directory.unconfirmed_ids(),
             limit,
         )
     ]

@@ -36,3 +36,4 @@ SELECT e.name, peer FROM namespace_bucket e JOIN namespace n USING (cell), unnes
 """
 AWAITED_BY = f"SELECT peer FROM {WAITING} WHERE name = %s LIMIT 1"
 COUNTS = f"SELECT peer, count(*) FROM {WAITING} GROUP BY peer ORDER BY peer"
+BUCKET_IDS = f"SELECT DISTINCT b.id FROM {WAITING} JOIN bucket b USING (name)"

@@ -8,6 +8,7 @@ from typing import Any
 import orjson
 from django.db import transaction
 
+from buckets import directory
 from buckets.models import Bucket
 from buckets.values import BucketView
 from objects.maintenance import missing_rows
@@ -46,7 +47,8 @@ def expire_page(after: tuple[str, str]) -> tuple[int, tuple[str, str] | None]:
     page = statements.rows(_DUE, *after)
     if not page:
         return 0, None
-    position, due = (page[-1][0], str(page[-1][1])), _unguarded(page)
+    position, waiting = (page[-1][0], str(page[-1][1])), directory.unconfirmed_ids()
+    due = _unguarded([row for row in page if row[2] not in waiting])
     if not due:
         return 0, position
     # Events and replication then treat the delete as an expiration.

@@ -86,6 +86,11 @@ def require_confirmed(name: str) -> None:
         raise directory.waiting(name, cell)
 
 
+def unconfirmed_ids() -> list[UUID]:
+    cells = list(membership.require().unconfirmed)
+    return [row[0] for row in statements.rows(downtime.BUCKET_IDS, cells)] if cells else []
+
+
 def describe(here: Membership, bucket: Bucket) -> names.Described:
     return {
         "name": bucket.name,

@@ -96,3 +96,16 @@ def test_a_time_that_a_newer_history_may_have_removed_deletes_nothing(api, bucke
         perform(delete_at)
     assert len(versions(bucket)) == 1
     perform(delete_at)
+
+
+def test_nothing_expires_while_the_bucket_may_have_failed_over(api, bucket, monkeypatch):
+    api.swift("PUT", f"/{bucket}/k", b"data", SOON, expect=201)
+    make_due(bucket)
+    waiting = [versions(bucket)[0].bucket_id]
+    monkeypatch.setattr("buckets.directory.unconfirmed_ids", lambda: waiting)
+
+    perform(delete_at)
+    assert len(versions(bucket)) == 1
+    waiting.clear()
+    perform(delete_at)
+    assert not versions(bucket)

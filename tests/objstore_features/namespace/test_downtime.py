@@ -5,6 +5,7 @@ from types import SimpleNamespace
 
 import pytest
 
+from buckets import directory as bucket_directory
 from buckets.models import Bucket, NamespaceEntry
 from objstore_core.base import clock, namespace
 from objstore_core.base.errors import InvalidRequest
@@ -217,3 +218,11 @@ def test_a_removed_cell_is_not_waited_for(answers):
     SyncState.objects.update(unconfirmed=["west", "removed"])
 
     assert unconfirmed() == {"west"}
+
+
+def test_expiry_skips_only_the_buckets_that_wait(answers):
+    assert bucket_directory.unconfirmed_ids() == [Bucket.objects.get(name="photos").id]
+
+    confirmation.confirm("west", "operator")
+
+    assert bucket_directory.unconfirmed_ids() == []

@@ -11,6 +11,7 @@ from uuid import UUID
 
 from django.db.models import QuerySet
 
+from buckets import directory
 from buckets.configuration.lifecycle import LifecycleConfiguration, VersionRetention
 from buckets.models import Bucket
 from buckets.values import BucketView
@@ -73,6 +74,8 @@ def _apply(bucket: BucketView, state: _Cursor) -> Iterator[Step]:
         state.action, state.position = 0, None
     for action in _actions(bucket, datetime.fromisoformat(state.now))[state.action :]:
         for due, position in pages(bucket.id, action, state.position):
+            if due and bucket.id in directory.unconfirmed_ids():
+                return
             if due and action.kind == "expire_marker":
                 _require_all_rows(bucket.id, state.now)
             state.done += expire(bucket, action, due)

@@ -314,3 +314,14 @@ def test_a_marker_stays_while_the_row_that_it_hides_may_be_lost(bucket):
     assert bucket.versions.get().is_marker
     statements.changed(count, bucket.id, -1)
     assert bucket.apply(document) == []
+
+
+def test_no_rule_applies_while_the_bucket_may_have_failed_over(bucket, monkeypatch):
+    waiting = [bucket.id]
+    monkeypatch.setattr("buckets.directory.unconfirmed_ids", lambda: waiting)
+    bucket.ask("PUT", "kept", 1)
+    bucket.age(3)
+
+    assert len(bucket.apply(rules(expiration_days=1))) == 1
+    waiting.clear()
+    assert bucket.apply(rules(expiration_days=1)) == []

@@ -207,3 +207,12 @@ def test_no_upload_is_aborted_while_the_row_of_a_part_is_lost(drives):
         perform(sweep_uploads.sweep_uploads, "")
 
     assert ask("SELECT id FROM upload") == [(upload,)]
+
+
+def test_the_uploads_of_a_bucket_that_may_have_failed_over_stay(monkeypatch):
+    monkeypatch.setattr("buckets.directory.unconfirmed_ids", lambda: [BUCKET])
+    begin("old", "2 days")
+
+    two_rounds()
+
+    assert open_uploads() == ["old"]
