@@ -7,18 +7,22 @@ runner passes it a socket, and requests the steps of a start one by one.
 
 from __future__ import annotations
 
+from collections.abc import Sequence
 from functools import partial
+from pathlib import Path
 from typing import Any
 
+from django.core.management import call_command
 from django.core.management.base import CommandParser
 
 from objstore_core.base import activation
 from objstore_core.base.config import config
-from objstore_core.django_helpers.commands import StoreCommand
+from objstore_core.django_helpers.commands import StoreCommand, plain_errors
 from objstore_site.home.directory import Home
 from objstore_site.home.drives import validate_drives
 from objstore_site.preparation import (
     actions,
+    chart_credentials,
 )
 from objstore_site.preparation.first_credentials import ACTOR, ADMIN
 from objstore_site.preparation.provisioning import Provisioning
@@ -52,6 +56,12 @@ class Command(StoreCommand):
             metavar="URL",
             help="URL at which other hosts reach each node; may contain {number} and {port}",
         )
+        parser.add_argument(
+            "--hook",
+            choices=("install", "upgrade"),
+            help="for a job whose home is not kept, as in the Helm chart: apply a changed root key"
+            " or admin password. Apart from that, `upgrade` only migrates",
+        )
 
     def handle(self, *args: Any, **options: Any) -> None:
         current = config()
@@ -61,7 +71,17 @@ class Command(StoreCommand):
         if activation.sockets:
             actions.serve(current, activation.sockets.pop(), self.stdout.write)
             return
-        provisioning = Provisioning(current, partial(_warn, home), options["node_address"] or "")
+        if options["hook"] == "upgrade":
+            call_command("migrate", interactive=False, skip_checks=True, stdout=self.stdout)
+        else:
+            self._provision(home, paths, options)
+        if options["hook"]:
+            with plain_errors():
+                for line in chart_credentials.apply(current):
+                    self.stdout.write(line)
+
+    def _provision(self, home: Home, paths: Sequence[Path], options: dict[str, Any]) -> None:
+        provisioning = Provisioning(config(), partial(_warn, home), options["node_address"] or "")
         migrating.migrate()
         provisioning.register(paths, with_nodes=bool(options["nodes"] or paths))
         provisioning.provision()

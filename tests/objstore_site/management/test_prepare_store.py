@@ -333,3 +333,43 @@ def test_a_start_creates_what_is_declared_and_leaves_its_warnings(home: Path) ->
     public, deleted = Home(home).warnings.read_text().splitlines()
     assert "anyone can write" in public
     assert "The key was deleted" in deleted
+
+
+@pytest.fixture
+def hook(home, monkeypatch):
+    """Runs the chart's job, and returns the ids of all keys. Earlier charts passed no option."""
+    monkeypatch.setattr(
+        "objstore_site.management.commands.prepare_store.call_command", lambda *_, **__: None
+    )
+
+    def run_hook(name, key, secret="first-secret", password="first-password"):
+        Home(home).credentials.unlink(missing_ok=True)
+        given = {"access_key": key, "secret_key": secret, "admin_password": password}
+        with configuration.override(cluster=given):
+            run("prepare_store", *([f"--hook={name}"] if name else []))
+        return list(AccessKey.objects.values_list("pk", flat=True))
+
+    return run_hook
+
+
+@pytest.mark.parametrize("installation", ["install", None])
+def test_a_chart_upgrade_replaces_the_credentials_that_changed(hook, installation):
+    hook(installation, "first")
+
+    assert hook("upgrade", "second") == ["second"]
+    assert hook("upgrade", "third") == ["third"]
+    assert hook("upgrade", "third", "other-secret", "other-password") == ["third"]
+    assert credentials.present(AccessKey.objects.get().user, "third").secret_key == "other-secret"
+    assert User.objects.get().check_password("other-password")
+
+
+@pytest.mark.parametrize("installation", ["install", None])
+def test_a_chart_upgrade_brings_back_nothing_that_an_operator_replaced(hook, installation):
+    hook(installation, "first")
+    successor = credentials.rotate("first", now=clock.now()).access_key
+    credentials.delete("first")
+    User.objects.update(password="chosen")
+
+    assert hook("upgrade", "first") == [successor]
+    assert hook("upgrade", "second") == ["second"]
+    assert User.objects.get().password == "chosen"

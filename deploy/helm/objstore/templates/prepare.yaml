@@ -11,5 +11,5 @@ spec:
       {{- include "objstore.pod" . | nindent 6 }}
       containers:
         - name: prepare
-          command: [objstore, {{ ternary "prepare_store" "migrate" .Release.IsInstall }}]
+          command: [objstore, prepare_store, --hook, {{ ternary "install" "upgrade" .Release.IsInstall }}]
           {{- include "objstore.container" . | nindent 10 }}

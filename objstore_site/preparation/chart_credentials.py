@@ -1,0 +1,66 @@
+"""Applies a changed root key or admin password where no home remembers them, as under Helm.
+
+The audit log has what was given last. An unchanged value must not bring back a key that an operator
+has deleted, or a password that was replaced in the dashboard.
+"""
+
+from __future__ import annotations
+
+from django.contrib.auth.models import User
+from django.db import transaction
+from django.db.models import F
+from django.utils.crypto import salted_hmac
+
+from objstore_core.base.config import Config
+from objstore_core.tenants import audit
+from objstore_core.tenants.models import AccessKey, Audit, Tenant
+from objstore_features.namespace.models import Namespace
+from objstore_site.preparation.first_credentials import ACTOR, ADMIN, first_key
+
+_ACTION, _SUBJECT = "cluster.set_credentials", "chart"
+
+
+@transaction.atomic
+def apply(current: Config) -> list[str]:
+    """Returns lines for the operator."""
+    if Namespace.objects.exclude(directory=F("cell")).exists():
+        return ["Only the directory cell applies the root key and the admin's password."]
+    entry = Audit.objects.filter(action=_ACTION, subject=_SUBJECT).last()
+    last = entry.detail if entry else {}
+    applied = dict(last)
+    lines = _apply_key(current, applied) + _apply_password(current, applied)
+    if applied != last:
+        audit.record(ACTOR, _ACTION, _SUBJECT, tenant_id=None, **applied)
+    return lines
+
+
+def _apply_key(current: Config, applied: dict[str, str]) -> list[str]:
+    given = current.cluster
+    if not (given.access_key or given.secret_key):
+        return []
+    if (tenant := Tenant.objects.filter(name=given.tenant).first()) is None:
+        return [f"The root key was not applied, because there is no tenant {given.tenant}."]
+    creation = Audit.objects.filter(action="tenant.create", subject=tenant.account_id).last()
+    former = applied.get("access_key") or (creation.detail.get("key", "") if creation else "")
+    wanted = applied["access_key"] = given.access_key or former
+    if wanted == former and not AccessKey.objects.filter(pk=former).exists():
+        return [f"The root key {former} was deleted, and stays so. Give another to replace it."]
+    first_key(current, {"access_key": former, "given_access_key": former})
+    return [f"The root key {wanted} replaces {former}."] if former not in ("", wanted) else []
+
+
+def _apply_password(current: Config, applied: dict[str, str]) -> list[str]:
+    given, name = current.cluster.admin_password, current.cluster.admin_user or ADMIN
+    secret, former = current.console.secret_key_file.read_text(), applied.get("fingerprint")
+    applied["fingerprint"] = salted_hmac(_ACTION, given, secret, algorithm="sha256").hexdigest()
+    if not given or former == applied["fingerprint"]:
+        return []
+    if (user := User.objects.filter(username=name).first()) is None:
+        return [f"The admin's password was not applied, because there is no log-in {name}."]
+    if user.check_password(given):
+        return []
+    if former is None:
+        return [f"The password of {name} is not the given one. Change the value to apply it."]
+    user.set_password(given)
+    user.save(update_fields=["password"])
+    return [f"The password of {name} was replaced."]
