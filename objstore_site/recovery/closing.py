@@ -15,6 +15,7 @@ from psycopg.types.json import Jsonb
 from buckets import conflicts, directory
 from objstore_core.base.db.conninfo import Connection
 from objstore_core.base.version import CONFLICT
+from objstore_site.recovery import revocations
 from objstore_site.recovery.staging import Conflict, Staged
 from storage_nodes.journal.registry import BY_NAME
 
@@ -73,7 +74,9 @@ def note(
         stage.conflicts.append(Conflict(owner, text, dropped))
 
 
-def close(connection: Connection, found: Sequence[Conflict]) -> list[str]:
+def close(
+    connection: Connection, found: Sequence[Conflict], disputed_rights: Sequence[str] = ()
+) -> list[str]:
     """Close the buckets concerned, once triggers are on again. Returns lines for the operator."""
     by_owner = defaultdict(list)
     for one in found:
@@ -90,7 +93,8 @@ def close(connection: Connection, found: Sequence[Conflict]) -> list[str]:
         detail = [{"conflict": one.text, "dropped": one.dropped} for one in listed]
         connection.execute(_AUDIT, (bucket, Jsonb({"conflicts": detail})))
         marks.append((bucket, tenant, json.dumps(mark)))
-    return [str(notice) for notice in conflicts.describe(marks)]
+    blocked = revocations.block(connection, list(disputed_rights))
+    return [str(notice) for notice in conflicts.describe(marks, blocked)]
 
 
 def _has(stage: Staged, table: str, row: dict[str, Any], ignored: set[str]) -> bool:

@@ -1,14 +1,12 @@
-"""What an automatic merge renames, where a manual one would drop an object or refuse."""
+"""What a merge renames so that the objects and identities of both histories stay."""
 
 from __future__ import annotations
 
 import json
 
-from objstore_core.tenants.policy.statements import RECOVERED
+from objstore_core.tenants.policy import recovered_keys
 from objstore_site.recovery.staging import Conflict, Staged
 
-_MAX_KEY_BYTES = 1024
-_KEPT_END_BYTES = 200
 _RECOVERED = "left(t.{column}, 44) || '-recovered-' || right(t.id::text, 8)"
 _IN_TENANT = "o.tenant_id = t.tenant_id AND lower(o.name) = lower(t.name)"
 # For unique columns that can be edited: the column, a clash, the loser's value, and its tenant.
@@ -50,7 +48,7 @@ def objects(stage: Staged) -> list[str]:
             stage.run("UPDATE later.version SET is_null = false WHERE id = %s", version)
             kept = f"its version {version.hex}"
         else:
-            new = _shortened(key + RECOVERED + version.hex[-8:])
+            new = recovered_keys.name(key, version)
             stage.run("UPDATE later.version SET key = %s WHERE id = %s", new, version)
             kept = _quoted(bucket, new)
         text = f"Both histories wrote {_quoted(bucket, key)}; the other's object is now {kept}."
@@ -88,14 +86,6 @@ def names(stage: Staged, table: str) -> list[str]:
         if tenant_id:
             stage.conflicts.append(Conflict(tenant_id, texts[-1]))
     return texts
-
-
-def _shortened(key: str) -> str:
-    """Cut from the middle, because policies name the start or the end of a key."""
-    if len(data := key.encode()) <= _MAX_KEY_BYTES:
-        return key
-    ends = data[: _MAX_KEY_BYTES - _KEPT_END_BYTES], data[-_KEPT_END_BYTES:]
-    return "".join(end.decode(errors="ignore") for end in ends)
 
 
 def _quoted(bucket: str, key: str) -> str:

@@ -19,6 +19,7 @@ from objstore_site.recovery import (
     keeping_both,
     kms_keys,
     locations,
+    revocations,
 )
 from objstore_site.recovery.protection import revoke_grants
 from objstore_site.recovery.staging import NEVER_BACK, Staged, name_of
@@ -115,7 +116,7 @@ class Merged:
 def merge(stage: Staged, *, keeps_both: bool = False) -> Merged:
     """Raises `ConfigurationError` if the histories cannot be combined without loss.
 
-    `keeps_both` is for a merge that nobody watches; see `keeping_both`.
+    `keeps_both` is for a merge that nobody watches, which settles clashing renames by itself.
     """
     result = Merged(reached=stage.report.reached, events_lost=stage.report.events_lost)
     divergence.find(stage)
@@ -123,8 +124,7 @@ def merge(stage: Staged, *, keeps_both: bool = False) -> Merged:
     stage.run(_KEEP_VERSIONING.format(table="bucket", other="later.bucket"))
     stage.run(_KEEP_VERSIONING.format(table="later.bucket", other="bucket"))
     stage.run(_KEEP_RECOVERED_KEYS)
-    if keeps_both:
-        result.conflicts += keeping_both.objects(stage)
+    result.conflicts += keeping_both.objects(stage)
     for name in ("versions_prepare.sql", "versions_merge.sql", "versions_apply.sql"):
         stage.run_file(name)
     locations.take_segments(stage, _touched("segment"))
@@ -216,6 +216,8 @@ def _merge_table(stage: Staged, table: str) -> list[str]:
     lost = stage.unplaced(table, wanted) if table != "daily_traffic" else []
     for row in rows if table in access_tables.IDENTITIES else ():
         columns.keep_denials(stage, table, row)
+    for row, contested in changed:
+        conflicts += revocations.keep(stage, table, row, contested)
     for row in (*(row for row, _ in changed), *lost) if documents else ():
         if theirs := documents.get((row["kind"], row["bucket_id"])):
             conflicts += _keep_denials(stage, row["kind"], row["bucket_id"], theirs)

@@ -22,7 +22,7 @@ from objstore_core.base.errors import ConfigurationError
 from objstore_core.base.isolation import python_command
 from objstore_features.backup import reconcile
 from objstore_site.recovery import closing, comparison, divergence, merging, protection
-from objstore_site.recovery.staging import Conflict, staged
+from objstore_site.recovery.staging import Staged, staged
 from objstore_site.schema import functions, newer_release
 from storage_nodes.cluster.marking import is_unknown
 from storage_nodes.journal.format import Place
@@ -148,7 +148,7 @@ def run(
     with connection.transaction(force_rollback=dry_run):
         connection.execute(_SETTINGS)
         journal = None if plan.discards else _choose(connection, directories, plan)
-        conflicts = [] if journal is None else _take_in(connection, journal, plan, result)
+        stage = None if journal is None else _take_in(connection, journal, plan, result)
         # The marks of other histories remain; only a merge of their own may accept them.
         others = [] if plan.discards else _of_other_histories(connection, directories, journal)
         accepted = [one for one in directories if one not in others]
@@ -161,8 +161,8 @@ def run(
         notes = new_history.begin_history(connection, directories, plan.cause, left_ahead=others)
         if journal is not None:
             divergence.remember_merge(connection)
-        if plan.cause == AUTOMATIC:
-            result.closed = closing.close(connection, conflicts)
+        if plan.cause == AUTOMATIC and stage:
+            result.closed = closing.close(connection, stage.conflicts, stage.disputed_rights)
         connection.execute(_EXPIRE_CURSORS)
         if not plan.restores_access:
             connection.execute(_END_SESSIONS)
@@ -176,9 +176,7 @@ def run(
     return result
 
 
-def _take_in(
-    connection: Connection, journal: History, plan: Plan, result: Result
-) -> list[Conflict]:
+def _take_in(connection: Connection, journal: History, plan: Plan, result: Result) -> Staged:
     if journal.is_mixed:
         raise ConfigurationError(
             "Two copies of the database have written the same journal, so its changes cannot be"
@@ -203,7 +201,7 @@ def _take_in(
             result.protected = protection.keep(stage, keeps_access=not plan.restores_access)
         else:
             result.merged = merging.merge(stage, keeps_both=plan.cause == AUTOMATIC)
-    return stage.conflicts
+    return stage
 
 
 def _choose(connection: Connection, directories: Sequence[Directory], plan: Plan) -> History | None:

@@ -64,6 +64,8 @@ class Staged:
         self.journal = journal
         self.report = Report()
         self.conflicts: list[Conflict] = []
+        # The users, groups, roles and policies that may keep a right which one history revoked.
+        self.disputed_rights: list[str] = []
 
     def run(self, statement: str, *parameters: object) -> list[tuple[Any, ...]]:
         cursor = self.connection.execute(statement.encode(), parameters or None)

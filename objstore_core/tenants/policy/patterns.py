@@ -55,7 +55,8 @@ class Patterns:
         self._flags = re.DOTALL | (re.IGNORECASE if ignore_case else 0)
         self._templates: list[str] = []
         fixed = []
-        for text in texts:
+        self._texts = tuple(texts)
+        for text in self._texts:
             if variables and VARIABLE.search(text):
                 self._expand(text, lambda _: ("",))
                 self._templates.append(text)
@@ -69,6 +70,18 @@ class Patterns:
             return True
         for template in self._templates:
             if re.fullmatch(self._expand(template, context), value, self._flags):
+                return True
+        return False
+
+    def may_match(self, head: str, tail: str) -> bool:
+        """False only if no resource that starts with `head` and ends with `tail` can match."""
+        for text in self._texts:
+            literals = re.split(r"[*?]", VARIABLE.sub("*", text))
+            if len(literals) == 1 and len(text) < len(head + tail):
+                continue
+            if head.startswith(literals[0][: len(head)]) and tail.endswith(
+                literals[-1][-len(tail) :]
+            ):
                 return True
         return False
 

@@ -9,12 +9,10 @@ from typing import Any, NamedTuple
 
 from objstore_core.tenants.policy.conditions import Condition
 from objstore_core.tenants.policy.patterns import Context, Patterns, Undecided, no_context
+from objstore_core.tenants.policy.recovered_keys import RECOVERED, may_match_original
 from objstore_core.tenants.policy.vocabulary import ACTIONS, FILE_ACTIONS
 
 EVERYONE = "*"
-# With eight hex digits, it ends the key of the second object where two histories wrote one key.
-RECOVERED = ".recovered-"
-_RECOVERED_SUFFIX = re.compile(re.escape(RECOVERED) + r"[0-9a-f]{8}\Z")
 
 
 class Decision(NamedTuple):
@@ -69,7 +67,7 @@ class Statement:
             matches = self.resources.matches(resource, context)
             if RECOVERED in resource and self.decision.allowed == self.not_resource:
                 # What restricts a key also restricts its recovered copy.
-                matches |= self.resources.matches(_RECOVERED_SUFFIX.sub("", resource), context)
+                matches |= may_match_original(self.resources, resource, context)
             if matches == self.not_resource:
                 return False
         except Undecided:

@@ -1,13 +1,14 @@
 """Policy variables, and the keys of people from an issuer or a directory."""
 
 import json
+from uuid import uuid4
 
 import pytest
 
 from objstore_core.base.errors import MalformedPolicy, MalformedPolicyDocument
 from objstore_core.tenants.iam.actors import context_of
 from objstore_core.tenants.minio.translation import translate
-from objstore_core.tenants.policy import login_keys, parser
+from objstore_core.tenants.policy import login_keys, parser, recovered_keys
 
 B = "arn:aws:s3:::b/"
 ALL = {"Effect": "Allow", "Action": "s3:GetObject", "Resource": B + "*"}
@@ -121,3 +122,16 @@ def test_a_recovered_object_has_the_restrictions_of_its_original_key(pattern):
         assert not allows(policy, {}, "a.pem.recovered-0123abcd")
         assert allows(policy, {}, "a.txt.recovered-0123abcd")
     assert not allows(text(ALL | {"Resource": B + pattern}), {}, "a.pem.recovered-0123abcd")
+
+
+@pytest.mark.parametrize("letter", ["a", "é", "😀"])
+def test_a_recovered_key_that_was_shortened_keeps_its_restrictions(letter):
+    width = len(letter.encode())
+    key = f"x{letter * (824 // width)}/secret/{letter * (184 // width)}.pem"
+    recovered = recovered_keys.name(key, uuid4())
+    assert "secret" not in recovered
+
+    for pattern in (key, "*/secret/*", key[:-9] + "*", "*" + key[9:], "x*.pem"):
+        assert not allows(text(ALL, DENY | {"Resource": B + pattern}), {}, recovered)
+    for pattern in ("other/*", "*.txt", "x"):
+        assert allows(text(ALL, DENY | {"Resource": B + pattern}), {}, recovered)

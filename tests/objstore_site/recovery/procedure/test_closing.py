@@ -1,6 +1,7 @@
 """An automatic merge closes what has a real conflict, and nothing else."""
 
 import json
+from datetime import timedelta
 from pathlib import Path
 
 import pytest
@@ -9,8 +10,9 @@ from django.contrib.auth.models import User
 from buckets import conflicts, control
 from buckets.models import Bucket
 from objstore_core.base import clock
-from objstore_core.tenants import accounts
-from objstore_core.tenants.models import AccountUser, Tenant
+from objstore_core.tenants import accounts, credentials
+from objstore_core.tenants.iam.models import IamGroup, ManagedPolicy
+from objstore_core.tenants.models import AccessKey, AccountUser, Tenant
 from objstore_site.recovery import procedure, report
 from tests.objstore_site.recovery.procedure.test_merging import change
 from tests.support.rebuilding import take_snapshot
@@ -129,3 +131,73 @@ def test_a_clash_of_names_closes_only_its_tenant(copy):
         assert AccountUser.objects.filter(name__startswith="bob-recovered-").count() == 2
         assert conflicts.reopen("ours", is_tenant=True, actor="test") == ["ours"]
         assert len(conflicts.current()) == 3
+
+
+def test_an_operators_merge_keeps_both_bodies_and_closes_nothing(source, copy):
+    bucket = source.bucket("")
+    copy.fork()
+    source.do(bucket, "put", "key", b"22")
+    with copy.in_copy(bucket) as own:
+        source.do(own, "put", "key", b"333")
+
+    [conflict] = copy.recover().merged.conflicts
+
+    ours, (kept, size) = copy.versions()
+    assert (ours, size) == (("key", 3), 2)
+    assert kept in conflict
+    assert not copy.sql(MARKS)
+
+
+@pytest.mark.parametrize("has_ancestor", [True, False])
+def test_a_key_that_the_losing_side_ended_or_replaced_stops_working(copy, has_ancestor):
+    accounts.create_tenant("acme")
+    root, now = accounts.find_user("acme"), clock.now()
+    ended, replaced, same = (credentials.issue_key(root).access_key for _ in range(3))
+    copy.fork()
+
+    def work(side, days):
+        AccessKey.objects.filter(pk=ended).update(expires_at=now + timedelta(days=days))
+        credentials.ensure(root, key_id=replaced, secret=side * 8)
+        credentials.ensure(root, key_id=same, secret="equal" * 8)
+
+    work("there", 0)
+    with copy.in_copy():
+        work("here", 30)
+    if not has_ancestor:
+        copy.sql("UPDATE change SET former = NULL")
+
+    said, _ = merge(copy)
+
+    assert copy.column("SELECT expires_at FROM access_key WHERE id = %s", ended) == [now]
+    assert copy.column("SELECT id FROM access_key WHERE NOT enabled") == [replaced]
+    assert f"{replaced} is disabled" in said
+
+
+def test_identities_with_disputed_rights_are_denied_everything_until_the_review(copy):
+    accounts.create_tenant("acme")
+    for name in ("ann", "bob"):
+        accounts.create_user("acme", name, ["write"])
+    tenant = Tenant.objects.get(name="acme")
+    shared = ManagedPolicy.objects.create(
+        tenant=tenant, name="shared", versions={"v1": {}}, default_version="v1"
+    )
+    IamGroup.objects.create(tenant=tenant, name="staff", attached_policies=[shared.arn])
+    copy.fork()
+
+    def allow(action):
+        policy = {"Statement": [{"Effect": "Allow", "Action": action, "Resource": "*"}]}
+        AccountUser.objects.filter(tenant=tenant).exclude(name="bob").update(policy=policy)
+        ManagedPolicy.objects.update(versions={"v1": {"document": json.dumps(policy)}})
+
+    allow("s3:GetObject")
+    with copy.in_copy():
+        allow("s3:*")
+
+    said, _ = merge(copy)
+
+    assert "The user ann is denied everything" in said
+    with copy.in_copy():
+        [notice] = conflicts.current()
+        assert "--reopen-tenant acme" in notice.fix
+        assert conflicts.reopen("acme", is_tenant=True, actor="test") == ["user ann", "group staff"]
+        assert not conflicts.current()
