@@ -17,7 +17,7 @@ from objstore_core.base import config as configuration
 from objstore_core.base.errors import ConfigurationError
 from objstore_core.base.io import damaged_files
 from objstore_core.base.io.files import replace_durably
-from objstore_site.locks import has_runner_exited, runner_lock
+from objstore_site.locks import has_runner, has_runner_exited, runner_lock
 
 # Longer than a failover takes, and shorter than a request may stall.
 FAILOVER_WAIT_S = 20
@@ -73,7 +73,7 @@ def read_servers(home: Path) -> Servers | None:
         raise ConfigurationError(f"{home} cannot be read: {why.strerror}") from why
     # A copy that lacks the lock file has the addresses of the original.
     is_copy = not runner_lock(home).exists() and (home / "location.json").exists()
-    if is_copy or has_runner_exited(home):
+    if (is_copy and not has_runner(home)) or has_runner_exited(home):
         return None
     return Servers(
         database_url=found["database_url"],

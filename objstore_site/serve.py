@@ -85,7 +85,7 @@ def node(arguments: argparse.Namespace) -> None:
     port = settings.port + arguments.number - 1
     own_name = membership.node_name(config().home, arguments.number)
     name = arguments.node or arguments.name or own_name
-    if copies.find(config().home) and not locks.is_locked(locks.runner_lock(config().home)):
+    if copies.find(config().home) and not locks.has_runner(config().home):
         copies.own_drives(config().home, all_drives(config().home))
     paths = node_drives(config(), arguments.number)
     if registered := added_drives.read(config().home / "nodes" / name):

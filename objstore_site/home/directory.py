@@ -34,6 +34,7 @@ class Home:
     path: Path
     room_to_start: int = ROOM_TO_START
     _lock: int = field(default=-1, repr=False)
+    _claim: int = field(default=-1, repr=False)
 
     @property
     def run(self) -> Path:
@@ -106,10 +107,16 @@ class Home:
     def lock(self) -> None:
         """Be the only runner of this home until this process ends."""
         descriptor = os.open(locks.runner_lock(self.path), os.O_CREAT | os.O_RDWR, 0o600)
+        directory = os.open(self.path, os.O_RDONLY | os.O_DIRECTORY)
         try:
-            wait_until(lambda: locks.try_lock(descriptor), what="", timeout_s=_LOCK_TIMEOUT_S)
+            wait_until(
+                lambda: locks.try_lock(descriptor) and locks.try_claim(directory),
+                what="",
+                timeout_s=_LOCK_TIMEOUT_S,
+            )
         except NotInTime:
             pid = os.pread(descriptor, 32, 0).decode(errors="ignore").strip() or "unknown"
+            os.close(directory)
             os.close(descriptor)
             raise Complaint(
                 f"A store is already running in {self.path} (process {pid}). Stop it first."
@@ -118,14 +125,15 @@ class Home:
         forget_servers(self.path)  # a killed runner's record would count again under our lock
         os.ftruncate(descriptor, 0)
         os.pwrite(descriptor, f"{os.getpid()}\n".encode(), 0)
-        self._lock = descriptor
+        self._lock, self._claim = descriptor, directory
         sockets.choose(self.path)
         database_path.finish_exchange(self.database_entry)
 
     def unlock(self) -> None:
         """Undo `lock`."""
+        os.close(self._claim)
         os.close(self._lock)
-        self._lock = -1
+        self._lock = self._claim = -1
 
     def sockets(self) -> Path:
         """The directory of the Unix sockets: `run`, or a temporary one."""

@@ -48,7 +48,7 @@ class Preview:
 
 def of(config: Config, drives: Sequence[str]) -> Preview | None:
     """None if the store runs, or consists of single roles and has no runner."""
-    has_runner = locks.is_locked(locks.runner_lock(config.home))
+    has_runner = locks.has_runner(config.home)
     if has_runner or any(readiness.is_running(config, role) for role in readiness.ROLES):
         return None
     if has_runner is None and config.database.url and not drives:

@@ -111,7 +111,7 @@ def describe(config: Config, found: Relocation | None) -> CopyFacts | None:
     home, recorded = config.home, location.read(config.home)
     ours, theirs = (database_path.locate(one / "postgresql") for one in (home, found.former))
     shares_files = _same(ours / "global/pg_control", theirs / "global/pg_control")
-    if locks.is_locked(locks.runner_lock(home)):  # the rest was checked before it was locked
+    if locks.has_runner(home):  # the rest was checked before it was locked
         return CopyFacts(original=found.former, shares_database_files=shares_files)
     given = {location.server_id(url) for url in (config.database.url, config.redis.url) if url}
     signs = (home / "keys" / "host.json", home / "run" / JOINED_FILE)

@@ -16,6 +16,7 @@ from objstore_site.home.directory import Home
 from objstore_site.processes import listeners
 from objstore_site.running import Servers, read_servers, servers_file, write_servers
 from objstore_site.system import marks, waiting
+from objstore_site.system.complaint import Complaint
 
 SERVERS = Servers(database_url="postgresql:///a", redis_url="unix:///b")
 
@@ -113,3 +114,20 @@ def test_a_process_with_another_volume_at_the_same_path_is_not_ours(home):
         if not other.stdout.readline():
             pytest.skip("needs the right to mount")
         assert [process.pid for process in marks.marked(home.path)] == [ours.pid]
+
+
+def test_deleting_the_lock_file_admits_no_second_store_and_hides_no_store(home, monkeypatch):
+    monkeypatch.setattr("objstore_site.home.directory._LOCK_TIMEOUT_S", 0)
+    (home.path / "location.json").touch()
+    home.lock()
+    write_servers(home.path, SERVERS)
+    locks.runner_lock(home.path).unlink()
+    assert read_servers(home.path) == SERVERS
+
+    with pytest.raises(Complaint, match="already running"):
+        Home(home.path).lock()
+
+    assert read_servers(home.path) == SERVERS
+    assert not locks.is_locked(home.path)  # replacing a key file in the home needs that lock
+    home.unlock()
+    assert not locks.has_runner(home.path)
