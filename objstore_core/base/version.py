@@ -7,6 +7,7 @@ VERSION = "0.4.0"
 
 ACCESS_LEVELS = "access_levels"
 COMPRESSION = "compression"
+COPY_HOLDS = "copy_holds"
 GROUP_RESERVATIONS = "group_reservations"
 IDENTITY_SOURCES = "identity_sources"
 SSH_KEYS = "ssh_keys"
@@ -27,6 +28,7 @@ FEATURES = (
     SSH_KEYS,
     MIRROR_2,
     COMPRESSION,
+    COPY_HOLDS,
 )
 # Cells up to release 0.4.0 send and read these fields instead of the list.
 _RELEASED_FIELDS = {

@@ -15,6 +15,7 @@ from objstore_core.jobs import control
 from objstore_core.jobs.catalogue import FAMILIES
 from objstore_core.jobs.models import (
     ClockState,
+    CopyHold,
     DatabaseDisk,
     Job,
     JobDone,
@@ -134,3 +135,11 @@ class OutsidePlaceAdmin(ReadOnlyAdmin):
     list_display = ("name", "state", "reason")
     search_fields = ("name",)
     ordering = ("name",)
+
+
+@admin.register(CopyHold)
+class CopyHoldAdmin(ReadOnlyAdmin):
+    """`objstore backup hold` and `objstore backup release` change them."""
+
+    list_display = ("id", "began", "renewed", "lease_s")
+    search_fields = ("id",)

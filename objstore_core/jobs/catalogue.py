@@ -47,6 +47,8 @@ class Family:
     # It may wait for a tier, remote, event target or KMS. Such jobs run on threads of a separate
     # worker, so they never take a process from repair.
     external: bool = False
+    # It moves or removes stored data, so it waits during `objstore backup hold`.
+    disturbs_copies: bool = False
 
     def __post_init__(self) -> None:
         assert self.name.isidentifier(), self.name
@@ -76,6 +78,7 @@ ENCODE = Family(
     does="Erasure-codes replicated segments and merges small ones.",
     subject="segment",
     lease_s=60.0,
+    disturbs_copies=True,
 )
 REPAIR = Family(
     name="repair",
@@ -88,12 +91,14 @@ COLLECT = Family(
     does="Moves unreferenced data to the trash and deletes it after a grace period.",
     every_s=30,
     lease_s=60.0,
+    disturbs_copies=True,
 )
 COMPACT = Family(
     name="compact",
     does="Compacts mostly unused segments to reclaim space.",
     every_s=60,
     lease_s=60.0,
+    disturbs_copies=True,
 )
 COMPRESS = Family(
     name="compress",
@@ -101,22 +106,26 @@ COMPRESS = Family(
     every_s=60,
     lease_s=60.0,
     slice_s=3.0,
+    disturbs_copies=True,
 )
 ERASE = Family(
     name="erase",
     does="Rewrites segments that hold deleted bytes, so that those are erased in time.",
     every_s=3600,
     lease_s=60.0,
+    disturbs_copies=True,
 )
 LIFECYCLE = Family(
     name="lifecycle",
     does="Applies lifecycle rules: expires objects and uploads, and queues transitions.",
     every_s=max(1, round(config().lifecycle.day_s / 24)),
+    disturbs_copies=True,
 )
 DELETE_AT = Family(
     name="delete_at",
     does="Deletes objects whose Swift X-Delete-At has passed.",
     every_s=60,
+    disturbs_copies=True,
 )
 SCRUB = Family(
     name="scrub",
@@ -148,6 +157,7 @@ REBALANCE = Family(
     does="Moves shards to restore their spread and to even out drives.",
     every_s=3600,
     slice_s=3.0,
+    disturbs_copies=True,
 )
 DRAIN = Family(
     name="drain",
@@ -155,12 +165,14 @@ DRAIN = Family(
     subject="drive",
     slice_s=3.0,
     window=1,
+    disturbs_copies=True,
 )
 RECLAIM = Family(
     name="reclaim",
     does="Frees the space of deleted and replaced data, on request or when writes find no room.",
     subject="shortage, or nothing",
     slice_s=3.0,
+    disturbs_copies=True,
 )
 SURVEY = Family(
     name="survey",
@@ -175,6 +187,7 @@ TRANSITION = Family(
     attempts=5,
     slice_s=3.0,
     external=True,
+    disturbs_copies=True,
 )
 RESTORE = Family(
     name="restore",
@@ -184,12 +197,14 @@ RESTORE = Family(
     attempts=5,
     slice_s=3.0,
     external=True,
+    disturbs_copies=True,
 )
 REENCODE = Family(
     name="reencode",
     does="Rewrites a bucket's versions under their present storage policies.",
     subject="bucket",
     slice_s=3.0,
+    disturbs_copies=True,
 )
 ACCESS_SCAN = Family(
     name="access_scan",
@@ -208,6 +223,7 @@ DEFAULT_POLICY = Family(
     does="Fits the default storage policy to the drives, and moves the buckets that follow it.",
     every_s=300,
     slice_s=3.0,
+    disturbs_copies=True,
 )
 REWRAP = Family(
     name="rewrap",
@@ -223,6 +239,7 @@ COLLECT_REMOTE = Family(
     every_s=60,
     attempts=5,
     external=True,
+    disturbs_copies=True,
 )
 SCRUB_REMOTE = Family(
     name="scrub_remote",
@@ -237,6 +254,7 @@ SWEEP_UPLOADS = Family(
     name="sweep_uploads",
     does="Aborts stale multipart uploads.",
     every_s=600,
+    disturbs_copies=True,
 )
 SWEEP_SESSIONS = Family(
     name="sweep_sessions",

@@ -270,3 +270,19 @@ class OutsidePlace(models.Model):
 
     def __str__(self) -> str:
         return self.name
+
+
+class CopyHold(models.Model):
+    """While a row exists, no file is moved or removed, so that the directories can be copied."""
+
+    id = models.UUIDField(primary_key=True, default=new_id, editable=False)
+    began = models.DateTimeField(db_default=Now())
+    renewed = models.DateTimeField(db_default=Now())
+    lease_s = models.FloatField(help_text="It ends this long after its last renewal.")
+    job_types = models.JSONField(help_text="These count as paused.")
+
+    class Meta:
+        db_table = "copy_hold"
+
+    def __str__(self) -> str:
+        return str(self.id)

@@ -13,7 +13,7 @@ from objstore_core.django_helpers import trail
 from objstore_core.jobs import queries
 from objstore_core.jobs.catalogue import FAMILIES
 from objstore_core.jobs.enqueue import enqueue
-from objstore_core.jobs.models import DONE, FAILED, PAUSED, Job, JobDone, JobFamily
+from objstore_core.jobs.models import DONE, FAILED, PAUSED, CopyHold, Job, JobDone, JobFamily
 
 _POLL_S = 0.25
 
@@ -58,3 +58,5 @@ def _check_not_paused(job: Job) -> None:
         raise OperationAborted(
             f"The job type is paused: run `objstore jobs resume --family {job.family}`."
         )
+    if CopyHold.objects.filter(job_types__contains=job.family).exists():
+        raise OperationAborted("The job type waits for a file copy. See `objstore cluster status`.")

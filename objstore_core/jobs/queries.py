@@ -23,7 +23,7 @@ UPDATE job SET
 WHERE id = %(id)s
   AND ((state = 'ready' AND run_at <= statement_timestamp())
     OR (state = 'leased' AND lease_until < clock_timestamp()))
-  AND NOT EXISTS (SELECT FROM job_family f WHERE f.name = job.family AND f.paused)
+  AND NOT EXISTS (SELECT FROM paused_job_types() p WHERE p.name = job.family)
 RETURNING subject, cursor, detail, token, attempts,
     (SELECT f.steps_per_s FROM job_family f WHERE f.name = job.family)
 """
@@ -32,7 +32,7 @@ RENEW = """
 UPDATE job SET lease_until = clock_timestamp() + make_interval(secs => %(lease_s)s)
 WHERE id = %(id)s AND token = %(token)s AND state IN ('leased', 'paused')
 RETURNING state, attempts, cancel_requested,
-    EXISTS (SELECT FROM job_family f WHERE f.name = job.family AND f.paused),
+    EXISTS (SELECT FROM paused_job_types() p WHERE p.name = job.family),
     (SELECT f.steps_per_s FROM job_family f WHERE f.name = job.family)
 """
 
@@ -48,7 +48,7 @@ UPDATE job SET
     lease_until = clock_timestamp() + make_interval(secs => %(lease_s)s)
 WHERE id = %(id)s AND token = %(token)s AND state IN ('leased', 'paused')
 RETURNING state, attempts, cancel_requested,
-    EXISTS (SELECT FROM job_family f WHERE f.name = job.family AND f.paused),
+    EXISTS (SELECT FROM paused_job_types() p WHERE p.name = job.family),
     (SELECT f.steps_per_s FROM job_family f WHERE f.name = job.family)
 """
 
@@ -128,7 +128,7 @@ WITH open AS (
         SELECT count(*) FROM job s
         WHERE s.family = f.name AND s.state = 'ready' AND s.sent_at IS NOT NULL) AS room
     FROM unnest(%(families)s::text[], %(rooms)s::integer[]) f(name, room)
-    WHERE NOT EXISTS (SELECT FROM job_family p WHERE p.name = f.name AND p.paused)
+    WHERE NOT EXISTS (SELECT FROM paused_job_types() p WHERE p.name = f.name)
 ), due AS (
     SELECT d.id FROM open CROSS JOIN LATERAL (
         SELECT id FROM job
@@ -152,7 +152,7 @@ WITH lost AS (
           AND id <> ALL(%(lying)s::uuid[])
         FOR UPDATE SKIP LOCKED
     ) d
-    WHERE NOT EXISTS (SELECT FROM job_family p WHERE p.name = f.name AND p.paused)
+    WHERE NOT EXISTS (SELECT FROM paused_job_types() p WHERE p.name = f.name)
 )
 UPDATE job SET sent_at = statement_timestamp() WHERE id = ANY(ARRAY(SELECT id FROM lost))
 RETURNING id, family, priority, run_at
@@ -212,7 +212,7 @@ OLDEST_SENT = """
 SELECT extract(epoch FROM statement_timestamp() - min(run_at)) FROM job
 WHERE state = 'ready' AND sent_at < statement_timestamp() - interval '5 s'
   AND run_at <= statement_timestamp() AND family = ANY(%(families)s)
-  AND NOT EXISTS (SELECT FROM job_family p WHERE p.name = job.family AND p.paused)
+  AND NOT EXISTS (SELECT FROM paused_job_types() p WHERE p.name = job.family)
 """
 
 

@@ -52,6 +52,8 @@ def run(primary: Primary, destination: Destination, check: Check) -> Catalog:
         destination.wait_until_owner(check)
         for name in expired:
             check()
+            if not holds.may_collect():
+                break
             destination.delete(name)
         catalog = catalogs.read(destination)
     with transaction.atomic():

@@ -51,6 +51,7 @@ KINDS = {
     "writes-blocked": Kind("No standby confirms commits.", "cluster members", _HOSTS),
     "recovery": Kind("A recovery needs an operator.", "doctor", is_local=True),
     "collection-held": Kind("The database is damaged, or may be older than the drives.", "reconcile"),
+    "hold-fills-disk": Kind("A drive is nearly full while files are held for a copy.", "cluster status"),
     "drives-unverified": Kind("A recovery could not see some drives.", "drive list", causes=_HARDWARE),
     "conflict": Kind("A merge has closed a bucket or a tenant.", "reconcile", ("See the buckets", "/ui/buckets/")),
     "keys": Kind("The keys are damaged, or have no second copy.", "keys status", is_choice=True, is_local=True),

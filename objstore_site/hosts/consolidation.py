@@ -28,7 +28,7 @@ from objstore_features.backup.destinations.drives import ClusterDrives
 from objstore_site.home import membership
 from objstore_site.home.drives import remembered_drives
 from objstore_site.recovery import metadata_verification
-from storage_nodes.cluster import draining, drives, holds, policy_record, space
+from storage_nodes.cluster import copy_holds, draining, drives, holds, policy_record, space
 from storage_nodes.cluster.status_text import size_text
 from storage_nodes.maintenance import layouts
 from storage_nodes.models import Drive, Node
@@ -102,6 +102,8 @@ def _check(home: Path) -> Drive:
     for one in found.values():
         if one.state in (Drive.State.GONE, Drive.State.FENCED):
             raise InvalidRequest(f"Drive {one.pk} is {one.state}. Remove or replace it first.")
+    if copies := copy_holds.current():
+        raise InvalidRequest(copy_holds.describe(copies[0]))
     if hold := holds.current():
         raise InvalidRequest(f"{hold.problem} {hold.fix}")
     if chosen := [name for (name,) in statements.rows(_CHOSEN, _POLICY)]:

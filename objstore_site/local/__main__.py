@@ -57,7 +57,7 @@ def refuse(terminal: Terminal, reason: str) -> int:
     terminal.complain(reason)
     with suppress(ConfigurationError, OSError):
         lock = locks.runner_lock(config().home)
-        if locks.is_locked(lock) and lock.read_text().strip() != str(os.getpid()):
+        if locks.has_runner(config().home) and lock.read_text().strip() != str(os.getpid()):
             return 1  # the store is running
         notices.post(config().home, notices.START, notices.Notice(reason))
     announce_refusal(reason)

@@ -36,8 +36,9 @@ from objstore_site.preparation import (
 from objstore_site.preparation.first_credentials import ACTOR
 from objstore_site.preparation.nodes import register_nodes
 from objstore_site.schema import migrating
+from objstore_site.startup import database_files
 from objstore_site.system.network import bracketed
-from storage_nodes.cluster import compression, default_policy, holds
+from storage_nodes.cluster import compression, copy_holds, default_policy, holds
 from storage_nodes.node import one_drive
 from storage_nodes.policy import policy
 
@@ -59,6 +60,8 @@ class Provisioning:
         migrating.prepare_today()
         trusted_clock.observe()
         new_copy.isolate(current, actor=ACTOR)
+        if not copy_holds.current():
+            (current.home / database_files.HELD_FILE).unlink(missing_ok=True)
         keyring().prepare()
         credentials.make_secret_key(current)
         if with_nodes:

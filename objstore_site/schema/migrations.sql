@@ -988,6 +988,9 @@ ALTER TABLE "clock_state" ADD COLUMN "journaled" timestamp with time zone NULL;
 CREATE TABLE "store_instance" ("id" smallint NOT NULL PRIMARY KEY, "generation" integer NOT NULL, "copy_reason" text NOT NULL, "drives" jsonb NOT NULL, "resumed" jsonb NOT NULL, CONSTRAINT "store_instance_one_row" CHECK ("id" = 1));
 CREATE INDEX "outside_place_name_e3a4193a_like" ON "outside_place" ("name" text_pattern_ops);
 
+-- migration jobs.0013_copy_hold
+CREATE TABLE "copy_hold" ("id" uuid NOT NULL PRIMARY KEY, "began" timestamp with time zone DEFAULT (STATEMENT_TIMESTAMP()) NOT NULL, "renewed" timestamp with time zone DEFAULT (STATEMENT_TIMESTAMP()) NOT NULL, "lease_s" double precision NOT NULL, "job_types" jsonb NOT NULL);
+
 -- migration kms.0001_initial
 CREATE TABLE "kms_key" ("id" uuid NOT NULL PRIMARY KEY, "name" text COLLATE "C" NOT NULL UNIQUE, "enabled" boolean NOT NULL, "versions" jsonb NOT NULL, "created" timestamp with time zone DEFAULT (STATEMENT_TIMESTAMP()) NOT NULL, "rotated" timestamp with time zone NULL, "rewrapped_version" integer NOT NULL, "tenant_id" uuid NULL);
 ALTER TABLE "kms_key" ADD CONSTRAINT "kms_key_tenant_id_814bfdff_fk_tenant_id" FOREIGN KEY ("tenant_id") REFERENCES "tenant" ("id") DEFERRABLE INITIALLY DEFERRED;

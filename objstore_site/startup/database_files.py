@@ -16,6 +16,9 @@ from storage_nodes.volumes.fingerprints import birth_ns
 
 # In the home, until a recovery has dealt with the copy.
 COPIED_FILE = "postgresql.copied"
+# In the home during `objstore backup hold`, with the time of its creation. A copy has it even if
+# the store was restarting, and so had no pid file, when the database was listed.
+HELD_FILE = "postgresql.held"
 _MERGED = b"compared"
 # PostgreSQL creates its pid file within this time of the start that the file records.
 _START_S = 2
@@ -39,11 +42,11 @@ def is_private(data: Path) -> bool:
 
 def live_copy(home: Home) -> LiveCopy:
     """Whether the files were copied from a server that had not stopped, and so may not agree."""
-    files = (home.database / "postmaster.pid", home.database / "global/pg_control")
-    with suppress(OSError, ValueError, IndexError):
-        started = int(files[0].read_bytes().splitlines()[2])
-        if min(map(_created, files)) > started + _START_S:
-            return LiveCopy.NEW
+    for file, line in ((home.database / "postmaster.pid", 2), (home.path / HELD_FILE, 0)):
+        with suppress(OSError, ValueError, IndexError):
+            started = int(file.read_bytes().splitlines()[line])
+            if min(map(_created, (file, home.database / "global/pg_control"))) > started + _START_S:
+                return LiveCopy.NEW
     try:
         is_merged = (home.path / COPIED_FILE).read_bytes() == _MERGED
     except OSError:
@@ -57,6 +60,7 @@ def mark(home: Home, state: LiveCopy) -> None:
         (home.path / COPIED_FILE).unlink(missing_ok=True)
     else:
         replace_durably(home.path / COPIED_FILE, _MERGED if state is LiveCopy.MERGED else b"")
+    (home.path / HELD_FILE).unlink(missing_ok=True)
 
 
 def was_copied(file: Path) -> bool:

@@ -42,7 +42,7 @@ def examine(config: Config, *, may_scan: bool = True, own_roles: Collection[str]
     roles = [
         role for role in readiness.ROLES if role in own_roles or readiness.is_running(config, role)
     ]
-    has_runner = bool(locks.is_locked(locks.runner_lock(config.home)))
+    has_runner = locks.has_runner(config.home)
     report = Report(home=str(config.home), processes=roles)
     database_problem = _add_cluster(report, config, may_scan)
     posted = notices.read(config.home)

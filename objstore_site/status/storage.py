@@ -105,6 +105,11 @@ def _degradation(cluster: dict[str, Any]) -> Iterator[Problem]:
     elif hold:
         code = "collection-held" if hold.is_critical else "drives-unverified"
         yield Problem(level_of(hold.is_critical), hold.problem, hold.fix, code)
+    for copy in collection.get("copy_holds", ()):
+        if copy["is_space_low"]:
+            text = "A drive is nearly full, and no space is freed while files are held for a copy."
+            fix = f"Let the copy finish, or run `objstore backup release {copy['id']}`."
+            yield Problem(State.WARNING, text, fix, "hold-fills-disk")
     if count := cluster["segments"]["degraded"]:
         text = f"Shards are missing or damaged in {counted(count, 'segment')}."
         yield Problem(

@@ -93,6 +93,7 @@ _FINGERPRINT = """
                (SELECT xid FROM change ORDER BY xid DESC, id DESC LIMIT 1),
                ARRAY(SELECT (id, state, restarting_until > now()) FROM node ORDER BY id),
                ARRAY(SELECT (id, state) FROM drive ORDER BY id),
+               (SELECT now() FROM copy_hold LIMIT 1),  -- any round may have to end it
                ARRAY(SELECT c FROM drive_coverage c ORDER BY drive_id))),
            (SELECT max(last_seen) FROM node)
 """

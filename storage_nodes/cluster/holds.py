@@ -101,7 +101,7 @@ def is_compared() -> bool:
 
 
 def may_collect(drive: int | None = None) -> bool:
-    """Whether this server has compared itself with that drive, or any, and none is in doubt."""
+    """Whether that drive, or any, was compared, none is in doubt, and no file copy runs."""
     return bool(statements.one("SELECT may_collect(%s::integer)", drive))
 
 

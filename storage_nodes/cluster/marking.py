@@ -38,6 +38,7 @@ class _Verdict(msgspec.Struct):
     may_remove: bool
     covered: set[UUID]
     unverified: dict[UUID, int]
+    is_in_doubt: bool = False
 
 
 class Marker:
@@ -46,7 +47,7 @@ class Marker:
     def __init__(self, lanes: Lanes) -> None:
         self._lanes = lanes
         self._advanced_at = 0.0
-        self._may_remove = True
+        self._is_in_doubt = False
         # Whether every drive had the current mark and permission in the last round.
         self.is_settled = False
         # A drive that hangs must hold up neither the other drives nor the next poll.
@@ -72,9 +73,9 @@ class Marker:
                     store, verdict.unverified[uuid]
                 )
             verdict = await self._compare(seen)
-        if self._may_remove and not verdict.may_remove:
+        if verdict.is_in_doubt and not self._is_in_doubt:
             log.error("Collection is held: drives may have newer data; see `objstore status`")
-        self._may_remove = verdict.may_remove
+        self._is_in_doubt = verdict.is_in_doubt
         self.is_settled = not any(
             _needs_news(uuid, line, verdict, True) for uuid, (_, line) in drives.items()
         )
@@ -118,6 +119,17 @@ async def mark_drives(settings: Config) -> None:
             stack.push_async_callback(marker.close)
             await marker.round(heard)
             await marker.wait_until_sent()
+
+
+async def may_remove(name: str, address: str, secret: bytes) -> bool | None:
+    """Whether any drive of that node still has permission; None if it does not answer."""
+    node = HttpNode(address, secret=secret, timeout_s=_LAST_REQUEST_TIMEOUT_S)
+    try:
+        if (answer := await _ask(node, name)) is None:
+            return None
+    finally:
+        await node.close()
+    return any(_takes_marks(line) and line["may_remove_s"] != 0 for line in answer["drives"])
 
 
 async def _ask(node: HttpNode, name: str) -> Any | None:

@@ -16,7 +16,7 @@ from objstore_core.base.config import config
 from objstore_core.base.db.standbys import STANDBYS, Standbys
 from objstore_core.django_helpers import statements
 from objstore_core.jobs import feed_status, instance, trusted_clock
-from storage_nodes.cluster import default_policy, exposure, holds, lost_data, survey
+from storage_nodes.cluster import copy_holds, default_policy, exposure, holds, lost_data, survey
 from storage_nodes.cluster.capacity import is_full
 from storage_nodes.cluster.inventory import DRIVES, DriveView, drive_views
 from storage_nodes.cluster.placement import in_group
@@ -60,7 +60,7 @@ def status(*, scan: bool = False, may_scan: bool = True) -> dict[str, Any]:
             "writes_blocked": standbys.blocks_writes,
             "reason": standbys.describe(),
         },
-        "collection": holds.current().to_dict(),
+        "collection": holds.current().to_dict() | {"copy_holds": copy_holds.current()},
         "clock": asdict(trusted_clock.hold()),
         "ownership": asdict(instance.hold()),
         "feed": _feed(),

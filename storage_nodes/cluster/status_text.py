@@ -6,7 +6,7 @@ from typing import Any
 
 from objstore_core.base.wording import counted
 from objstore_core.django_helpers.commands import table
-from storage_nodes.cluster import lost_data
+from storage_nodes.cluster import copy_holds, lost_data
 from storage_nodes.volumes import failure_domains
 
 _FULL = "The store is full: uploads fail with 507. Delete objects or add drives."
@@ -29,6 +29,7 @@ def status_page(
         "",
         *([_FULL] if found["full"] else []),
         *([found["collection"]["reason"]] if found["collection"]["held"] else []),
+        *map(copy_holds.describe, found["collection"].get("copy_holds", ())),
         # Unreadable data is more urgent than anything about the service.
         *(stored + service if found["segments"]["unreadable"] else service + stored),
         journal_line(found["stored"]["journal"]),

@@ -180,6 +180,7 @@ EXEMPT = {
     "capacity_sample": "History only.",
     "cdn_purge": "After a rebuild, everything is purged.",
     "change": "The source of the journal.",
+    "copy_hold": "A recovery moves files, so it ends every hold.",
     "database_disk": "Each host measures again within seconds.",
     "django_admin_log": "The audit table records the same actions.",
     "django_content_type": "Created by migrate.",

@@ -172,7 +172,8 @@ class Place(ABC):
         self.write(replace(present, rejected=(short_id(claim.history), *claim.rejected)).encode())
 
     def _give_way(self, row: OutsidePlace) -> NoReturn:
-        if not holds.may_collect():  # a merge or a repair may still bring that history in
+        # A merge or a repair may still bring that history in.
+        if holds.current() or not holds.is_compared():
             raise NotOwner(f"The database lacks the history that last wrote to {self.name}.")
         reason = f"Another instance of this store, or a later state of it, owns {self.name}."
         if self.is_trusted:

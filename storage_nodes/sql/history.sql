@@ -15,6 +15,7 @@ BEGIN
         SELECT min(id) INTO first_id FROM change
          WHERE xid > parent.position::text::xid8 AND at >= pg_postmaster_start_time();
     END IF;
+    DELETE FROM copy_hold WHERE the_cause <> 'start';  -- a recovery moves files
     UPDATE database_history SET is_current = false WHERE is_current;
     INSERT INTO database_history (id, number, cause, server, is_current, position, first_change, lineage)
     VALUES (gen_random_uuid(), (SELECT coalesce(max(number), 0) + 1 FROM database_history), the_cause,
@@ -79,6 +80,27 @@ $$;
 -- may_collect: whether files may be removed from that drive, or with NULL from any drive or tier.
 CREATE OR REPLACE FUNCTION may_collect(the_drive integer DEFAULT NULL) RETURNS boolean LANGUAGE sql AS $$
     SELECT NOT history_is_in_doubt() AND NOT metadata_is_damaged() AND history_is_compared(the_drive)
+       AND NOT EXISTS (SELECT FROM copy_hold)
+$$;
+
+-- end_copy_holds: end those that ran out, or all if a write waits for space. A hold counts until this deletes
+-- it, so its holder knows that it never lapsed. After a start, holders get a minute to reach the database.
+CREATE OR REPLACE FUNCTION end_copy_holds(started timestamptz) RETURNS void LANGUAGE plpgsql AS $$
+DECLARE
+    is_full boolean;
+BEGIN
+    IF NOT EXISTS (SELECT FROM copy_hold) THEN
+        RETURN;
+    END IF;
+    is_full := EXISTS (SELECT FROM job WHERE family = 'reclaim' AND key = 'shortage' AND state IN ('ready', 'leased'));
+    WITH ended AS (
+        DELETE FROM copy_hold
+         WHERE is_full OR abs(extract(epoch FROM now() - renewed)) > lease_s AND abs(extract(epoch FROM now() - started)) > 60
+        RETURNING id)
+    INSERT INTO audit (actor, action, subject, detail)
+    SELECT 'system', 'backup.release', id, jsonb_build_object('cause', CASE WHEN is_full THEN 'full' ELSE 'expired' END)
+      FROM ended;
+END
 $$;
 
 -- history_compare: record how the drives' marks compare with this database, and advance its position.
@@ -94,6 +116,7 @@ BEGIN
         -- A virtual machine was reverted with its memory. It must not catch up with the marks.
         current := history_begin('start');
     END IF;
+    PERFORM end_copy_holds(current.began);
     INSERT INTO drive_coverage AS known (drive_id, state, history, lineage, has_newer_rules)
     SELECT d.id, verdict.state, current.id,
            CASE WHEN verdict.state = 'ahead' THEN (s.mark ->> 'lineage')::uuid END,
@@ -133,7 +156,8 @@ BEGIN
         'mark', jsonb_build_object('history', current.id, 'position', current.position) || coalesce((
             SELECT jsonb_build_object('lineage', lineage, 'journaled', xid::text::bigint) FROM journal_state
              WHERE snapshot IS NOT NULL AND origin = journal_origin()), '{}'),
-        'may_remove', NOT history_is_in_doubt() AND NOT metadata_is_damaged(),
+        'may_remove', NOT history_is_in_doubt() AND NOT metadata_is_damaged() AND NOT EXISTS (SELECT FROM copy_hold),
+        'is_in_doubt', history_is_in_doubt() OR metadata_is_damaged(),
         'covered', ARRAY(SELECT d.uuid FROM drive_coverage c JOIN drive d ON d.id = c.drive_id
                           WHERE c.history = current.id AND c.state = 'covered' AND d.state <> 'removed'),
         'unverified', (SELECT coalesce(jsonb_object_agg(d.uuid, c.journal_number), '{}')

@@ -64,6 +64,13 @@ def report_of(cluster, serving=SERVING):
             4,
             "objstore reconcile",
         ),
+        (
+            "collection",
+            {"copy_holds": [{"id": "7", "is_space_low": True}]},
+            "warning",
+            0,
+            "release 7",
+        ),
         ("collection", {"drives_unverified": [2]}, "warning", 0, "could not see 1 drive"),
         ("stored", {"journal": {"drives": -1}}, "degraded", 3, "cannot be rebuilt"),
         ("segments", {"degraded": 1, "unreadable": 1}, "unavailable", 4, "cannot be read"),

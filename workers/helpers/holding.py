@@ -3,7 +3,7 @@
 from __future__ import annotations
 
 from objstore_core.jobs.step import NotYet
-from storage_nodes.cluster import holds
+from storage_nodes.cluster import copy_holds, holds
 
 HELD_S = 60.0
 COMPARING_S = 1.0
@@ -18,4 +18,6 @@ def wait_if_held() -> None:
         return
     if hold := holds.current():
         raise NotYet(f"{hold.problem} {hold.fix}", after_s=HELD_S)
+    if copy_holds.current():
+        raise NotYet("waiting for a file copy", after_s=COMPARING_S)
     raise NotYet("comparing the database with the drives", after_s=COMPARING_S)

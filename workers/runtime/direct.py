@@ -46,7 +46,7 @@ _NEXT_OF_EACH_TYPE = """
 SELECT DISTINCT ON (family) id, family FROM job
  WHERE state = 'ready' AND sent_at IS NOT NULL AND run_at <= statement_timestamp()
    AND family = ANY (%s) AND id <> ALL (%s::uuid[])
-   AND NOT EXISTS (SELECT FROM job_family p WHERE p.name = job.family AND p.paused)
+   AND NOT EXISTS (SELECT FROM paused_job_types() p WHERE p.name = job.family)
  ORDER BY family, priority, run_at
 """
 

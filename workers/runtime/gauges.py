@@ -20,7 +20,7 @@ from objstore_core.base.settings.redis_url import RedisAddress
 from objstore_core.django_helpers import statements
 from objstore_core.jobs import feed_status, instance, queries
 from objstore_core.jobs.catalogue import AUDIT, FAMILIES
-from objstore_core.jobs.models import STATES, FeedCursor
+from objstore_core.jobs.models import STATES, CopyHold, FeedCursor
 from objstore_features.backup import status as backup_status
 from objstore_features.cdn import purges as cdn_purges
 from objstore_features.events import delivery
@@ -160,6 +160,7 @@ def measure() -> None:
     }
     metrics.metadata_damaged.set(int(bool(hold.damage)))
     metrics.metadata_check_age.set(float(statements.one(_CHECK_AGE)))
+    metrics.copy_holds.set(CopyHold.objects.count())
     metrics.ownership_held.set(int(bool(instance.hold())))
     metrics.journal_lag.set(feed_status.journal_lag_s())
     blocker, consumers = feed_status.blocker(), feed_status.consumers()

@@ -18,7 +18,7 @@ _UNTHROTTLED_S, _WORK_SLICE_S = 5.0, 0.1
 _BACKLOG = """
 SELECT EXISTS (
     SELECT FROM job WHERE family = ANY (%s) AND state = 'ready' AND run_at <= statement_timestamp()
-       AND NOT EXISTS (SELECT FROM job_family f WHERE f.name = job.family AND f.paused))
+       AND NOT EXISTS (SELECT FROM paused_job_types() p WHERE p.name = job.family))
 """
 
 

@@ -14,7 +14,7 @@ _WAITING = """
 SELECT DISTINCT family FROM job
 WHERE state = 'ready' AND sent_at < statement_timestamp() - interval '0.5 s'
   AND run_at <= statement_timestamp()
-  AND NOT EXISTS (SELECT FROM job_family p WHERE p.name = job.family AND p.paused)
+  AND NOT EXISTS (SELECT FROM paused_job_types() p WHERE p.name = job.family)
 """
 
 

@@ -3,6 +3,7 @@
 from __future__ import annotations
 
 import json
+import shutil
 from argparse import ArgumentParser, ArgumentTypeError
 from collections.abc import Iterator
 from contextlib import contextmanager, suppress
@@ -10,6 +11,7 @@ from dataclasses import asdict
 from datetime import UTC, datetime, timedelta
 from pathlib import Path
 from typing import Any
+from uuid import UUID
 
 from django.core.management.base import CommandError
 from django.db import DatabaseError
@@ -19,7 +21,14 @@ from objstore_core.base.config import config
 from objstore_core.base.errors import BackupDamaged, BackupError, ConfigurationError
 from objstore_core.base.settings import values
 from objstore_core.base.wording import counted
-from objstore_core.django_helpers.commands import ACTOR, Answer, NounCommand, Options, table
+from objstore_core.django_helpers.commands import (
+    ACTOR,
+    Answer,
+    NounCommand,
+    Options,
+    plain_errors,
+    table,
+)
 from objstore_core.jobs import instance
 from objstore_core.tenants import audit
 from objstore_features.backup import (
@@ -43,7 +52,7 @@ from objstore_features.backup.postgres import primary as primaries
 from objstore_site.failover.site import Site
 from objstore_site.management.commands.rebuild import home_drives
 from objstore_site.preparation import new_copy
-from objstore_site.recovery import last_changes, report, restore
+from objstore_site.recovery import file_copy, last_changes, report, restore
 from objstore_site.recovery import lost_database as recovery
 from objstore_site.recovery.cluster import (
     DAMAGE_FOUND,
@@ -55,9 +64,11 @@ from objstore_site.running import servers_file
 from objstore_site.system.complaint import Complaint
 from storage_nodes.cluster.status_text import size_text
 
+_MAX_HOLD_S = 7 * 86_400
+
 
 class Command(NounCommand):
-    help = "Create, list, verify and restore backups of the database."
+    help = "Create, list, verify and restore backups of the database, or hold files for a copy."
     _verdict = ""
 
     def verbs(self) -> None:
@@ -96,10 +107,20 @@ class Command(NounCommand):
             "--yes", action="store_true", help="confirm that a highly available cluster may pause"
         )
         _add_places(parser)
+        _add_hold_options(
+            self.verb("hold", self.hold, "Keep all files in place while a program copies them.")
+        )
+        release = self.verb(
+            "release", self.release, "End a hold. It fails if the hold ended early."
+        )
+        release.add_argument("id", type=UUID, help="what `backup hold --for` printed")
 
     def handle(self, *args: Any, **options: Any) -> None:
         try:
-            super().handle(*args, **options)
+            if options.get("program"):
+                self._run_under_hold(options)
+            else:
+                super().handle(*args, **options)
         except (Complaint, OSError) as error:
             raise CommandError(str(error)) from None
         except KeyboardInterrupt:
@@ -107,9 +128,34 @@ class Command(NounCommand):
         if self._verdict:
             raise CommandError(self._verdict, returncode=DAMAGE_FOUND)
 
+    def hold(self, options: Options) -> Answer:
+        if options["duration_s"] is None:
+            raise CommandError("Give a program after --, or a duration with --for.")
+        _require_running()
+        holder = file_copy.Holder(options["wait"], self.stderr.write)
+        holder.hold_for(options["duration_s"])
+        return {"id": holder.id} if options["json"] else str(holder.id)
+
+    def _run_under_hold(self, options: Options) -> None:
+        """Standard output is the program's alone, and may be an archive."""
+        name = options["program"][0]
+        if options["duration_s"] or options["json"]:
+            raise CommandError("With a program, give neither --for nor --json.")
+        if shutil.which(name) is None:
+            raise CommandError(f"{name} is not an executable program.")
+        _require_running()
+        with plain_errors():
+            code = file_copy.Holder(options["wait"], self.stderr.write).run(options["program"])
+        if code:
+            raise CommandError(f"The hold lasted, and {name} exited with {code}.", returncode=code)
+
+    def release(self, options: Options) -> Answer:
+        _require_running()
+        file_copy.release(options["id"])
+        return "The hold lasted until now, and is released."
+
     def create(self, options: Options) -> Answer:
-        if not config().database.url:
-            raise CommandError(f"No store is running in {config().home}. Start it first.")
+        _require_running()
         restore.refuse_other_owner(servers_file(config().home))
         _refuse_in_copy()
         with local_trash.as_scratch_space():
@@ -285,6 +331,36 @@ def parse_time(text: str) -> datetime:
         raise ArgumentTypeError(
             f"expected a time such as 2026-03-01T14:30:00Z or '20m ago', not {text!r}"
         ) from None
+
+
+def _require_running() -> None:
+    if not config().database.url:
+        raise CommandError(f"No store is running in {config().home}. Start it first.")
+
+
+def _duration_s(text: str) -> float:
+    with suppress(ValueError):
+        if 1 <= (seconds := values.number(values.without_time_units(text))) <= _MAX_HOLD_S:
+            return seconds
+    raise ArgumentTypeError(f"expected a duration from 1s to 7d, not {text!r}")
+
+
+def _add_hold_options(parser: ArgumentParser) -> None:
+    parser.add_argument("program", nargs="*", help="after --, the backup program and its arguments")
+    parser.add_argument(
+        "--for",
+        dest="duration_s",
+        metavar="DURATION",
+        type=_duration_s,
+        help="for a program that runs elsewhere: hold this long, such as 2h, and print the id",
+    )
+    parser.add_argument(
+        "--wait",
+        metavar="DURATION",
+        type=_duration_s,
+        default=600.0,
+        help="how long to wait for running jobs, the drives or the database; default: 10m",
+    )
 
 
 def _add_places(parser: ArgumentParser) -> None:

@@ -97,6 +97,9 @@ def test_a_copy_of_a_running_database_is_told_from_a_killed_one(tmp_path):
     pid_file.write_text(f"7\n/data\n{time.time() - 3600:.0f}\n")
     assert database_files.live_copy(home) is LiveCopy.NEW
     pid_file.unlink()
+    for age_s, state in ((-60, LiveCopy.NO), (3600, LiveCopy.NEW)):
+        (home.path / database_files.HELD_FILE).write_text(f"{time.time() - age_s:.0f}\n")
+        assert database_files.live_copy(home) is state
     for state in LiveCopy:
         database_files.mark(home, state)
         assert database_files.live_copy(home) is state
