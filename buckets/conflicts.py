@@ -18,6 +18,7 @@ from buckets.models import BucketDocument
 from objstore_core.base.errors import InvalidRequest
 from objstore_core.base.notices import Notice
 from objstore_core.base.version import CONFLICT
+from objstore_core.django_helpers import statements
 from objstore_core.tenants import audit
 from objstore_core.tenants.iam.models import IamGroup, IamRole
 from objstore_core.tenants.models import AccountUser
@@ -69,6 +70,8 @@ def reopen(name: str, *, is_tenant: bool, actor: str) -> list[str]:
 
 
 def _blocked() -> list[QuerySet[Any]]:
+    if statements.one("SELECT true FROM namespace WHERE cell <> directory"):
+        return []  # only the directory cell changes identities
     return [
         model.objects.filter(inline_policies__has_key=BLOCKING_POLICY).select_related("tenant")
         for model in (AccountUser, IamGroup, IamRole)

@@ -57,7 +57,8 @@ def refuse(terminal: Terminal, reason: str) -> int:
     terminal.complain(reason)
     with suppress(ConfigurationError, OSError):
         lock = locks.runner_lock(config().home)
-        if locks.has_runner(config().home) and lock.read_text().strip() != str(os.getpid()):
+        owner = lock.read_text().strip() if locks.is_locked(lock) else ""
+        if locks.has_runner(config().home) and owner != str(os.getpid()):
             return 1  # the store is running
         notices.post(config().home, notices.START, notices.Notice(reason))
     announce_refusal(reason)
