@@ -13,6 +13,8 @@ from pathlib import Path
 
 # `struct flock`: type, whence, start, length and pid.
 _RECORD_LOCK = struct.Struct("hhqqi4x")
+# Linux has them, but a Python that was built with old headers lacks the names.
+_F_OFD_GETLK, _F_OFD_SETLK = 36, 37
 
 
 def try_lock(descriptor: int, mode: int = fcntl.LOCK_EX) -> bool:
@@ -58,13 +60,13 @@ def try_claim(directory: int) -> bool:
     it can only be shared, so it is taken first and then checked for rivals.
     """
     with suppress(OSError):  # without record locks, only the lock file protects the home
-        fcntl.fcntl(directory, fcntl.F_OFD_SETLK, _RECORD_LOCK.pack(fcntl.F_RDLCK, 0, 0, 0, 0))
+        fcntl.fcntl(directory, _F_OFD_SETLK, _RECORD_LOCK.pack(fcntl.F_RDLCK, 0, 0, 0, 0))
         return not _has_rival(directory)
     return True
 
 
 def _has_rival(directory: int) -> bool:
-    found = fcntl.fcntl(directory, fcntl.F_OFD_GETLK, _RECORD_LOCK.pack(fcntl.F_WRLCK, 0, 0, 0, 0))
+    found = fcntl.fcntl(directory, _F_OFD_GETLK, _RECORD_LOCK.pack(fcntl.F_WRLCK, 0, 0, 0, 0))
     return bool(_RECORD_LOCK.unpack(found)[0] != fcntl.F_UNLCK)
 
 
