@@ -48,7 +48,7 @@ def test_commands_and_their_flags_exist(commands):
         # After a placeholder such as ROLE, the flags of any subcommand may follow.
         arguments += [one for command in choices.values() for one in command.arguments]
         flags = {"--help", "--version", *(flag for one in arguments for flag in one.flags)}
-        return set(re.findall(r"--[\w-]+", line)) <= flags
+        return set(re.findall(r"--[\w-]+", line.partition(" -- ")[0])) <= flags
 
     lines = [one for one in found(r"objstore ([^#|]+)") if not NOT_COMMANDS.match(one[1])]
 
