@@ -79,14 +79,15 @@ def test_the_writes_and_deletes_of_both_histories_count(source, copy, recovered)
 
     copy.recover()
 
-    assert copy.versions() == [
+    assert [(key.partition("-")[0], size) for key, size in copy.versions()] == [
         ("overwritten by both", 3),
+        ("overwritten by both.recovered", 2),
         ("overwritten there", 2),
         ("written here", 3),
         ("written there", 2),
     ]
-    assert copy.sql("SELECT bytes, objects FROM usage") == [(10, 4)]
-    assert copy.column("SELECT count(DISTINCT version_id) FROM extent") == [4]
+    assert copy.sql("SELECT bytes, objects FROM usage") == [(12, 5)]
+    assert copy.column("SELECT count(DISTINCT version_id) FROM extent") == [5]
     assert copy.column("SELECT history_is_in_doubt()") == [False]
 
 
