@@ -68,6 +68,16 @@ def test_a_replication_rule_turns_versioning_on_unless_its_bucket_is_missing(cli
     s3.delete_bucket_replication(Bucket=bucket)
 
 
+def test_a_rule_that_lacks_object_lock_leaves_its_destination_unversioned(client, s3, bucket):
+    s3.create_bucket(Bucket=(source := f"{bucket}-locked"), ObjectLockEnabledForBucket=True)
+    posted = {"bucket": bucket, "versioning": "on", "enabled": "on"}
+
+    page = client.post(f"/ui/buckets/{source}/replication/?rule=new", posted)
+
+    assert f"Enable object lock on {bucket} first" in page.text
+    assert "Status" not in s3.get_bucket_versioning(Bucket=bucket)
+
+
 def test_an_empty_store_leads_to_a_bucket_and_its_key(client, monkeypatch):
     with monkeypatch.context() as patch:
         patch.setattr("buckets.directory.at_home", Bucket.objects.none)

@@ -10,7 +10,7 @@ from django.contrib import messages
 from django.db.models import Q
 from django.http import HttpRequest, HttpResponse
 
-from buckets import control
+from buckets import control, directory
 from buckets.configuration.replication import parse_destination
 from objstore_api.dashboard.form_fields import SuggestingInput
 from objstore_api.dashboard.pages.buckets.base import BucketPage
@@ -31,6 +31,10 @@ from objstore_features.replication.peers.remotes import enable_versioning
 
 # The fields of a rule that the form does not show, and keeps.
 _KEPT = ("account", "metrics", "metrics_minutes", "replication_time", "replication_time_minutes")
+
+
+def _has_object_lock(name: str) -> bool:
+    return directory.at_home().filter(name=name, object_lock=True).exists()
 
 
 class ReplicationForm(SettingsForm):
@@ -80,7 +84,11 @@ class ReplicationForm(SettingsForm):
                 raise InvalidArgument("The destination must be the name of another bucket.")
         # Both are read first, so that a mistyped name changes nothing.
         paths = {name: f"buckets/{name}/versioning" for name in names}
-        for name, found in {name: view.api.get(path) for name, path in paths.items()}.items():
+        current = {name: view.api.get(path) for name, path in paths.items()}
+        # Versioning cannot be undone, and a bucket without it has no object lock either.
+        if not current[names[-1]]["enabled"] and _has_object_lock(view.bucket):
+            raise InvalidRequest(f"Enable object lock on {names[-1]} first.")
+        for name, found in current.items():
             if not found["enabled"]:
                 limits = {key: found[key] for key in ("max_versions", "retention_days")}
                 view.api.put(paths[name], {"enabled": True, **limits})
