@@ -14,6 +14,8 @@ class Kind:
     link: tuple[str, str] = ("See the cluster", "/ui/cluster/")
     # While a problem with one of these codes lasts, this one gets no message of its own.
     causes: tuple[str, ...] = ()
+    # While a problem with one of these codes is present, the absence of this one means nothing.
+    hidden_by: tuple[str, ...] = ()
     # Whether it can be a standing choice, which an operator may acknowledge.
     is_choice: bool = False
     # Whether other hosts cannot see it.
@@ -22,6 +24,7 @@ class Kind:
 
 _DATABASE = ("database-down", "no-primary", "database-damaged")
 _HARDWARE = ("drive-down", "node-down", "member-fault", "no-drives", *_DATABASE)
+_DRIVES_AWAY = ("drive-down", "node-down")
 _SPACE = ("disk-low", "store-full", "database-disk-full")
 _ANY = (*_HARDWARE, *_SPACE)
 _OUTSIDE = ("backup-failed", "replication-stalled", "cdn-purges", "events-undelivered")
@@ -39,14 +42,14 @@ KINDS = {
     "process-crashing": Kind("A process has died three times within five minutes.", "doctor", causes=_DATABASE, is_local=True),
     "process-down": Kind("A process of this host is not running.", "doctor", causes=("process-crashing", *_DATABASE), is_local=True),
     "not-monitored": Kind("This host's checks fail or do not finish.", "doctor", causes=("process-crashing", *_DATABASE), is_local=True),
-    "gateway-not-ready": Kind("The S3 gateway fails its readiness check.", "doctor", causes=("no-drives", "store-full", "collection-held", *_DATABASE)),
+    "gateway-not-ready": Kind("The S3 gateway fails its readiness check.", "doctor", causes=("no-drives", "store-full", "collection-held", *_DATABASE), hidden_by=("process-down",)),
     "gateway-unchecked": Kind("This home has no gateway to check. It is not announced.", "doctor", is_choice=True),
     "redis-down": Kind("Redis does not answer.", "doctor", causes=_DATABASE),
     "certificate": Kind("The HTTPS certificate expires within 14 days, or is unreadable.", "doctor"),
     "database-down": Kind("PostgreSQL cannot be used.", "doctor"),
     "database-unprepared": Kind("The database is not migrated.", "prepare_store"),
     "database-damaged": Kind("A cluster's database is damaged, or a standby cannot be checked.", "cluster members", _HOSTS),
-    "database-disk-low": Kind("The database's disk is nearly full.", "cluster space", causes=_SPACE),
+    "database-disk-low": Kind("The database's disk is nearly full.", "cluster space", causes=_SPACE, hidden_by=("database-disk-full",)),
     "database-disk-full": Kind("The database's disk is full.", "cluster space", causes=("store-full",)),
     "writes-blocked": Kind("No standby confirms commits.", "cluster members", _HOSTS),
     "recovery": Kind("A recovery needs an operator.", "doctor", is_local=True),
@@ -69,14 +72,14 @@ KINDS = {
     "node-down": Kind("A node does not answer.", "doctor"),
     "nodes-unobserved": Kind("No dispatcher has recorded the nodes lately.", "doctor", causes=_ANY),
     "no-drives": Kind("No drive is in service.", "drive list"),
-    "drive-down": Kind("A drive is missing, hangs or takes no writes.", "drive list", ("Restore or remove it", "/ui/cluster/#drive-{}")),
+    "drive-down": Kind("A drive is missing, hangs or takes no writes.", "drive list", ("Restore or remove it", "/ui/cluster/#drive-{}"), hidden_by=("node-down",)),
     "drive-drained": Kind("A drive is empty and can be removed.", "drive list", ("Remove it", "/ui/cluster/#drive-{}")),
-    "drive-full": Kind("A drive or a group of drives has no space or inodes left.", "cluster space", _ROOM, causes=_SPACE, is_choice=True),
-    "disk-low": Kind("Less than a tenth of a drive's disk is free.", "cluster space", _ROOM, causes=("store-full",), is_choice=True),
+    "drive-full": Kind("A drive or a group of drives has no space or inodes left.", "cluster space", _ROOM, causes=_SPACE, hidden_by=("store-full", "no-drives"), is_choice=True),
+    "disk-low": Kind("Less than a tenth of a drive's disk is free.", "cluster space", _ROOM, causes=("store-full",), hidden_by=("no-drives",), is_choice=True),
     "disks-filling": Kind("At the past week's rate, the disks are full within 30 days.", "cluster space", _ROOM, causes=_SPACE),
     "store-full": Kind("Writes are refused for lack of space.", "cluster space", _ROOM),
-    "shared-disks": Kind("Several drives are on one physical disk.", "drive list", ("Add drives on other disks", "/ui/cluster/"), is_choice=True),
-    "no-redundancy": Kind("Some data has only one copy.", "doctor", ("Add drives or change the policy", "/ui/cluster/"), causes=("segments-degraded", *_ANY), is_choice=True),
+    "shared-disks": Kind("Several drives are on one physical disk.", "drive list", ("Add drives on other disks", "/ui/cluster/"), hidden_by=_DRIVES_AWAY, is_choice=True),
+    "no-redundancy": Kind("Some data has only one copy.", "doctor", ("Add drives or change the policy", "/ui/cluster/"), causes=("segments-degraded", *_ANY), hidden_by=_DRIVES_AWAY, is_choice=True),
     "segments-degraded": Kind("Shards are missing or damaged, and repairs are queued.", "jobs list --family repair", ("Follow the repairs", "/ui/jobs/?type=repair"), causes=_HARDWARE),
     "segments-inconsistent": Kind("The shards of a segment disagree.", "cluster verify", ("See which", "/admin/storage_nodes/segmentcheck/?inconsistent__exact=1")),
     "data-unreadable": Kind("Too few shards of a segment can be read now.", "cluster verify", causes=("no-drives",)),

@@ -82,8 +82,11 @@ class Tracker:
             if (entry.is_open or now >= entry.due_at) and problem.level.rank > entry.announced.rank:
                 entry.is_open, entry.announced = True, problem.level
                 began.append(problem)
+        codes = {one.code for one in seen.values()}
         for key in sorted(self._entries.keys() - seen.keys()) if is_complete else ():
             entry = self._entries[key]
+            if entry.is_open and entry.is_present and codes & set(entry.problem.kind.hidden_by):
+                continue
             if entry.is_present:
                 entry.is_present, entry.since = False, now
             elif entry.is_open and now >= entry.due_at:

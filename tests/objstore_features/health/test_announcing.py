@@ -108,6 +108,21 @@ def test_without_a_database_nothing_is_cleared_and_the_heartbeat_stops(world):
     assert len(world.pings) == 2
 
 
+@pytest.mark.parametrize(
+    ("code", "worse"),
+    [
+        ("drive-down", "node-down"),
+        ("no-redundancy", "drive-down"),
+        ("drive-full", "store-full"),
+        ("database-disk-low", "database-disk-full"),
+    ],
+)
+def test_a_problem_that_a_worse_one_hides_gets_no_all_clear(world, code, worse):
+    world.lasts(100, replace(DRIVE, code=code))
+    assert world.lasts(200, replace(DRIVE, code=worse)) == [f"degraded: {worse}"]
+    assert world.lasts(100) == [f"resolved: {code}, {worse}"]
+
+
 def test_a_copy_sends_no_heartbeat(world):
     world.hosts[0]._is_copy = True
     world.lasts(100)
