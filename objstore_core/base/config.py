@@ -149,6 +149,12 @@ def preview(flags: Mapping[str, RawValue]) -> Config:
     return parse_config(merge_sources(settings(), os.environ, flags, problems), problems)
 
 
+def preview_home(flags: Mapping[str, RawValue]) -> Path:
+    """The home of `preview`, whatever is wrong with the other settings."""
+    values = merge_sources(settings(), os.environ, flags, [])
+    return parse_config({k: v for k, v in values.items() if k == "OBJSTORE_HOME"}, []).home
+
+
 def change_environment(changes: Mapping[str, str | None]) -> None:
     """Set variables for libraries and child processes; None removes one."""
     for name, value in changes.items():

@@ -13,7 +13,7 @@ from objstore_features.health.problems import Problem, State
 
 _MAX_LISTED, _MAX_TEXT = 10, 1000
 # Where a chat service would see a mention, a tag or a link with a hidden target.
-_MARKUP = re.compile(r"@(?=\w)|<(?=\S)|\](?=[(\[:])")
+_MARKUP = re.compile(r"@(?=\w)|<(?=\S)|\](?=[(\[])")
 _ZERO_WIDTH_SPACE = "\u200b"
 
 
@@ -28,7 +28,8 @@ class Message:
 
 def began_line(one: Problem) -> str:
     text = f"{one.level.capitalize()} [{one.code}]: {_one_line(one.problem)}"
-    return pasteable.text(f"{text} {_one_line(advice_with_choice(one))}")
+    stop = "" if text.endswith((".", "?", "!")) else "."  # other programs' errors lack it
+    return pasteable.text(f"{text}{stop} {_one_line(advice_with_choice(one))}")
 
 
 def ended_line(one: Problem) -> str:

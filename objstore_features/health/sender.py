@@ -10,10 +10,12 @@ import os
 import sys
 from concurrent.futures import ThreadPoolExecutor, as_completed
 from typing import Any
-from urllib.parse import urlsplit
+from urllib.parse import urlsplit, urlunsplit
 
 import apprise
 
+# Apprise waits 4 s, so a slower receiver would get the message again with every retry.
+_ANSWER_WITHIN_S = 15.0
 _UNKNOWN = (
     "Apprise does not accept this URL. Examples are mailtos://USER:PASSWORD@HOST?to=ADDRESS,"
     " ntfys://HOST/TOPIC and the https:// URL of a webhook."
@@ -28,16 +30,17 @@ def _service(url: str, *, may_read_files: bool) -> Any:
         image_url_mask="",
         image_url_logo="",
         interpret_emojis=False,
+        # A redirect turns the POST into a GET, whose success would count as a delivery.
+        http_redirects=False,
         reject_path=None if may_read_files else ["/"],
     )
     service, parts = apprise.Apprise.instantiate(url, asset), urlsplit(url)
     if service is None and parts.scheme in ("http", "https"):
-        # Any other web address gets JSON. Apprise passes on the parameters that begin with "-".
-        query = "&".join(f"-{pair}" for pair in parts.query.split("&") if pair)
+        # Any other web address gets JSON.
         scheme = parts.scheme.replace("http", "json")
-        service = apprise.Apprise.instantiate(
-            f"{scheme}://{parts.netloc}{parts.path}?{query}", asset
-        )
+        service = apprise.Apprise.instantiate(f"{scheme}://{parts.netloc}/", asset)
+        if service is not None:  # Apprise would encode these differently, and they may be signed
+            service.fullpath = urlunsplit(("", "", parts.path or "/", parts.query, ""))
     return service
 
 
@@ -52,6 +55,7 @@ def _send(service: Any, entry: dict[str, Any]) -> str:
 
 
 def main() -> None:
+    apprise.URLBase.socket_read_timeout = _ANSWER_WITHIN_S
     entries, sending = json.load(sys.stdin), {}
     threads = ThreadPoolExecutor(len(entries))
     for index, entry in enumerate(entries):

@@ -8,9 +8,10 @@ import importlib
 import os
 import sys
 from contextlib import suppress
+from pathlib import Path
 
 from objstore_core.base import notices
-from objstore_core.base.config import apply_flags, config, environment
+from objstore_core.base.config import apply_flags, config, environment, preview_home
 from objstore_core.base.errors import ConfigurationError
 from objstore_core.base.settings.flags import read_flags, settings_parser
 from objstore_core.base.settings.sources import RawValue
@@ -52,17 +53,26 @@ def main(invocation: Invocation | None = None) -> int:
     return 0
 
 
-def refuse(terminal: Terminal, reason: str) -> int:
+def refuse(terminal: Terminal, reason: str, home: Path | None = None) -> int:
     """Say why the store does not start, also to a later `objstore status`. Returns 1."""
     terminal.complain(reason)
-    with suppress(ConfigurationError, OSError):
-        lock = locks.runner_lock(config().home)
+    home = home or _intended_home()
+    with suppress(OSError):
+        lock = locks.runner_lock(home)
         owner = lock.read_text().strip() if locks.is_locked(lock) else ""
-        if locks.has_runner(config().home) and owner != str(os.getpid()):
+        if locks.has_runner(home) and owner != str(os.getpid()):
             return 1  # the store is running
-        notices.post(config().home, notices.START, notices.Notice(reason))
-    announce_refusal(reason)
+        notices.post(home, notices.START, notices.Notice(reason))
+    announce_refusal(reason, home)
     return 1
+
+
+def _intended_home() -> Path:
+    """The home of this command line, also if another setting is invalid."""
+    flags: dict[str, RawValue] = {}
+    with suppress(ConfigurationError):
+        flags, _ = read_flags(sys.argv[1:])
+    return preview_home(flags)
 
 
 def build_parser() -> argparse.ArgumentParser:

@@ -8,12 +8,14 @@ import subprocess
 from collections.abc import Sequence
 from contextlib import suppress
 from dataclasses import asdict
+from pathlib import Path
 from time import monotonic
 
 from objstore_core.base import notices
 from objstore_core.base.config import config, environment
 from objstore_core.base.errors import ConfigurationError
 from objstore_core.base.isolation import python_command
+from objstore_core.base.settings.values import path_text
 from objstore_features.health import messages
 from objstore_features.health.problems import Problem, State, subject_of
 from objstore_site.supervision.crashes import Crashes
@@ -54,7 +56,7 @@ class Announcer:
             self._print_changes(own)
         if (is_silent or "dispatcher" in crashing) and monotonic() >= self._send_at:
             self._send_at = monotonic() + _REPEAT_EVERY_S
-            self._sending = _start_sending(list(own.values()))
+            self._sending = _start_sending(list(own.values()), config().home)
         if self._sending is not None:
             self._sending.poll()
 
@@ -76,11 +78,11 @@ class Announcer:
         notices.post(config().home, notices.CRASHES, notice)
 
 
-def announce_refusal(reason: str) -> None:
+def announce_refusal(reason: str, home: Path) -> None:
     """Returns when the message has been sent. A repeated refusal is sent once a day."""
     text = f"The store does not start. {reason}"
     problem = Problem(State.STOPPED, text, "", "start-refused", subject_of(reason))
-    if process := _start_sending([problem]):
+    if process := _start_sending([problem], home):
         with suppress(subprocess.TimeoutExpired, KeyboardInterrupt):
             process.wait(_SEND_WITHIN_S)
         process.kill()
@@ -95,23 +97,21 @@ def _read_logs() -> str:
     return f"Read its log in {config().home / 'logs'}."
 
 
-def _start_sending(problems: Sequence[Problem]) -> subprocess.Popen[bytes] | None:
+def _start_sending(problems: Sequence[Problem], home: Path) -> subprocess.Popen[bytes] | None:
     """None if there are no addresses."""
-    variables, has_addresses = environment(), False
+    variables = environment()
     try:
         has_addresses = bool(config().notify.urls or config().notify.urls_file)
-        has_addresses = has_addresses or bool(
-            (config().home / notices.ADDRESSES_FILE).stat().st_size
-        )
     except ConfigurationError:  # which must not stop the message about it
-        kept = (*_VARIABLES, "OBJSTORE_HOME", "OBJSTORE_OUTBOUND_CA_FILE")
+        kept = (*_VARIABLES, "OBJSTORE_CRYPTO_MASTER_KEY_FILE", "OBJSTORE_OUTBOUND_CA_FILE")
         variables = {
             k: v for k, v in variables.items() if k in kept or not k.startswith("OBJSTORE_")
         }
-        has_addresses = any(map(variables.get, (*_VARIABLES, "OBJSTORE_HOME")))
-    except OSError:
-        pass
+        has_addresses = any(map(variables.get, _VARIABLES))
+    with suppress(OSError):
+        has_addresses = has_addresses or bool((home / notices.ADDRESSES_FILE).stat().st_size)
     if has_addresses:
+        variables["OBJSTORE_HOME"] = path_text(home)
         document = json.dumps([asdict(one) for one in problems])
         with suppress(OSError):
             command = [*python_command("objstore_site.status.announcing"), document]

@@ -20,6 +20,7 @@ from objstore_core.base.config import (
     environment,
     make_path_absolute,
     preview,
+    preview_home,
 )
 from objstore_core.base.errors import ConfigurationError
 from objstore_core.base.settings.flags import read_flags
@@ -72,10 +73,11 @@ EnterVolume = Callable[[Path, Sequence[Path]], None]
 def main(enter_volume: EnterVolume | None = None) -> int:
     """Run a store; what keeps it from running is one sentence and exit code 1."""
     terminal = Terminal()
+    homes: list[Path] = []
     try:
         for variable in brokers.path_variables(variables.gather(environment())):
             make_path_absolute(variable)
-        invocation = _configure(sys.argv[1:], environment(), terminal, enter_volume)
+        invocation = _configure(sys.argv[1:], environment(), terminal, enter_volume, homes)
     except Complaint as why:
         reason = str(why)
     except ConfigurationError as why:
@@ -87,7 +89,8 @@ def main(enter_volume: EnterVolume | None = None) -> int:
         # `prepare_store` reads it too, in another directory.
         make_path_absolute("MINIO_CONFIG_ENV_FILE")
         return local.main(invocation)
-    return local.refuse(terminal, reason)
+    existing = filter(contents.is_home, probe.responsive(homes))
+    return local.refuse(terminal, reason, next(existing, homes[0] if homes else None))
 
 
 def configure(
@@ -97,7 +100,7 @@ def configure(
     enter_volume: EnterVolume | None = None,
 ) -> list[Path]:
     """Install the settings, prepare the home, and return the drives."""
-    return list(_configure(argv, inherited, terminal, enter_volume).drives)
+    return list(_configure(argv, inherited, terminal, enter_volume, []).drives)
 
 
 def _configure(
@@ -105,17 +108,21 @@ def _configure(
     inherited: Mapping[str, str],
     terminal: Terminal,
     enter_volume: EnterVolume | None,
+    homes: list[Path],
 ) -> Invocation:
+    """`homes` gets the places where the home may be, so that a refusal reaches its addresses."""
     minio = variables.gather(inherited)
     arguments, ours = _parse(argv, minio)
     volumes = arguments.directories or minio.get("MINIO_VOLUMES", "").split()
     listed = _listed_host(volumes, arguments, minio, terminal)
     named = listed.directories if listed else directories.expand(volumes)
     # Not OBJSTORE_HOME: the image sets that to a directory outside the volume.
-    given_home = preview(ours).home if "OBJSTORE_HOME" in ours else None
+    given_home = preview_home(ours) if "OBJSTORE_HOME" in ours else None
     if listed and not given_home:
         given_home = listed.default_home(preview(ours).home)
+    homes[:] = [given_home] if given_home else [*(one / contents.HOME for one in named), *named]
     home, drives = directories.layout(named, given_home)
+    homes[:] = [home]
     ours["OBJSTORE_HOME"] = RawValue(path_text(home), "the directory")
     if is_filtered := shared_environment.should_filter(preview(ours)):
         shared_environment.remove_foreign()

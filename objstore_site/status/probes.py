@@ -15,7 +15,7 @@ from objstore_core.base.errors import ConfigurationError, StoreError
 from objstore_core.base.readiness_codes import ReadinessCode
 from objstore_features.health import acknowledgements
 from objstore_site import locks
-from objstore_site.home import membership
+from objstore_site.home import membership, record
 from objstore_site.keys import nodes as key_nodes
 from objstore_site.processes import listeners, readiness, safety
 from objstore_site.status import records
@@ -29,6 +29,10 @@ from storage_nodes.stores.http import HttpNode
 _TIMEOUT_S = 8
 _OPTIONAL_ROLES = ("swift", "sftp", "cell")
 _START = "Start it with `objstore run`, or name another with --home or OBJSTORE_HOME."
+_START_SERVER = (
+    "Start it with the same server command as before. `objstore run` serves the same data, but"
+    " without that command's addresses and options."
+)
 _MORE_DRIVES = "Writes need more drives. Bring one back, or run `objstore drive add PATH`."
 _DOCTOR = "Run `objstore doctor`."
 
@@ -56,7 +60,8 @@ def examine(config: Config, *, may_scan: bool = True, own_roles: Collection[str]
     if not (roles or has_runner or (report.nodes and report.nodes["up"])):
         # A database that was named, or is a cluster's, may serve other hosts while this one idles.
         is_shared = "DATABASE_URL" in config.explicit or config.database.hosts_file
-        fix = f"Its last start failed. {refusal}" if refusal else _START
+        start = _START_SERVER if record.is_marked(config.home) else _START
+        fix = f"Its last start failed. {refusal}" if refusal else start
         stopped = Problem(
             State.STOPPED,
             f"No store is running in {config.home}.",

@@ -8,6 +8,7 @@ import shutil
 import subprocess
 import sys
 from dataclasses import replace
+from unittest.mock import Mock
 
 import pytest
 from django.core.management import get_commands, load_command_class
@@ -18,9 +19,13 @@ from objstore_features.health import addresses, delivery, messages
 from objstore_features.health.addresses import Address
 from objstore_features.health.codes import KINDS
 from objstore_features.health.problems import Problem, State
+from objstore_site.home import record
+from objstore_site.local import __main__ as local
+from objstore_site.server import command as server
+from objstore_site.status.probes import examine
 from tests.support.mailbox import mailbox
 from tests.support.repository import REPOSITORY
-from tests.support.webhook import webhook
+from tests.support.webhook import Handler, webhook
 
 
 def test_mail_and_webhooks_get_names_as_text_and_errors_show_no_secret():
@@ -37,9 +42,30 @@ def test_mail_and_webhooks_get_names_as_text_and_errors_show_no_secret():
     text = json.loads(hook.requests[0][1])["message"]
     assert "<b>é</b> @everyone <!channel> [a](b) Resolved [2J" in text.replace("\u200b", "")
     assert not re.search(r"@everyone|<!|\]\(", text)
+    assert text.startswith("Degraded [conflict]: ")
+    assert "[2J. See `objstore" in text
     [letter] = mail.messages
     assert letter["Subject"].endswith("degraded: conflict")
     assert letter.get_content_type() == "text/plain"
+
+
+def test_a_webhook_gets_its_exact_url_and_a_redirect_is_no_delivery(monkeypatch):
+    paths, suffix = [], "/a,b?sig=a+b%2B;c&flag&d=1&d=2"
+
+    def answer(request):
+        paths.append(request.path)
+        request.rfile.read(int(request.headers.get("Content-Length", 0)))
+        request.send_response(302 if request.command == "POST" else 200)
+        request.send_header("Location", "/login")
+        request.end_headers()
+
+    for method in ("do_GET", "do_POST"):
+        monkeypatch.setattr(Handler, method, answer, raising=False)
+    with webhook() as hook:
+        [result] = delivery.send([(Address("a", hook.url + suffix), messages.test_message())])
+
+    assert "302" in result.error
+    assert paths == [f"/hook{suffix}"]
 
 
 def test_a_saved_address_cannot_send_a_file_of_the_host(tmp_path):
@@ -83,6 +109,28 @@ def test_a_refused_start_is_sent_once_and_writes_nothing(tmp_path):
     [(_, body)] = hook.requests
     assert re.search("start-refused.*OBJSTORE_S3_PORT", json.loads(body)["message"])
     assert not (tmp_path / "home").exists()
+
+
+@pytest.mark.parametrize("words", [("run", "--home"), ("server",)])
+def test_an_invalid_setting_is_announced_for_the_named_home(tmp_path, monkeypatch, words):
+    (tmp_path / "run").mkdir()
+    (tmp_path / "run/runner.lock").touch()
+    (tmp_path / notices.ADDRESSES_FILE).write_text("{}")
+    monkeypatch.setenv("OBJSTORE_S3_PORT", "x")
+    monkeypatch.setattr(sys, "argv", [*words, str(tmp_path)])
+    monkeypatch.setattr(subprocess, "Popen", start := Mock())
+
+    assert {"run": local, "server": server}[words[0]].main() == 1
+
+    assert start.call_args.kwargs["env"]["OBJSTORE_HOME"] == str(tmp_path)
+    assert "OBJSTORE_S3_PORT" in notices.read(tmp_path)[notices.START].problem
+
+
+def test_a_stopped_server_is_advised_to_start_as_before(tmp_path):
+    with override(replace(config(), home=tmp_path, explicit=frozenset()), database={"url": ""}):
+        assert "same server command" not in examine(config()).problems[0].fix
+        record.create(tmp_path, ())
+        assert "same server command" in examine(config()).problems[0].fix
 
 
 def test_every_code_is_documented_and_has_a_valid_command():
