@@ -35,10 +35,12 @@ _EXPIRE = """
 UPDATE {table} SET expires_at = %s::timestamptz
  WHERE id = %s AND coalesce(expires_at, 'infinity') > %s::timestamptz RETURNING id
 """
-# Each start sets the secret of the first tenant's root key.
+# Each start sets the secret of the first tenant's root key, but not of a service account.
 _SECRET = """
 SELECT k.secret FROM access_key k JOIN account_user u ON u.id = k.user_id
-  JOIN tenant t ON t.id = u.tenant_id WHERE k.id = %s AND NOT (u.is_root AND t.name = %s)
+  JOIN tenant t ON t.id = u.tenant_id
+ WHERE k.id = %s
+   AND (NOT (u.is_root AND t.name = %s) OR k.id IN (SELECT key_id FROM iam_service_account))
 """
 _DISABLE = "UPDATE access_key SET enabled = false WHERE id = %s AND enabled RETURNING id"
 # Other cells get their identities from the directory.

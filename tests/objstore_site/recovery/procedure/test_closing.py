@@ -11,7 +11,7 @@ from buckets import conflicts, control
 from buckets.models import Bucket
 from objstore_core.base import clock
 from objstore_core.tenants import accounts, credentials
-from objstore_core.tenants.iam.models import IamGroup, ManagedPolicy
+from objstore_core.tenants.iam.models import IamGroup, ManagedPolicy, ServiceAccount
 from objstore_core.tenants.models import AccessKey, AccountUser, Tenant
 from objstore_site.recovery import procedure, report
 from tests.objstore_site.recovery.procedure.test_merging import change
@@ -201,3 +201,18 @@ def test_identities_with_disputed_rights_are_denied_everything_until_the_review(
         assert "--reopen-tenant acme" in notice.fix
         assert conflicts.reopen("acme", is_tenant=True, actor="test") == ["user ann", "group staff"]
         assert not conflicts.current()
+
+
+def test_a_disputed_secret_disables_the_roots_service_account_but_not_the_root_key(copy):
+    root_key = accounts.create_tenant("default").access_key
+    root = accounts.find_user("default")
+    service = ServiceAccount.objects.create(key_id=credentials.issue_key(root).access_key).pk
+    copy.fork()
+    for key_id in (root_key, service):
+        credentials.ensure(root, key_id=key_id, secret="there" * 8)
+        with copy.in_copy():
+            credentials.ensure(root, key_id=key_id, secret="here" * 8)
+
+    merge(copy)
+
+    assert copy.column("SELECT id FROM access_key WHERE NOT enabled") == [service]
