@@ -7,6 +7,7 @@ has deleted, or a password that was replaced in the dashboard.
 from __future__ import annotations
 
 from django.contrib.auth.models import User
+from django.core.management.base import CommandError
 from django.db import transaction
 from django.db.models import F
 from django.utils.crypto import salted_hmac
@@ -42,10 +43,20 @@ def _apply_key(current: Config, applied: dict[str, str]) -> list[str]:
         return [f"The root key was not applied, because there is no tenant {given.tenant}."]
     creation = Audit.objects.filter(action="tenant.create", subject=tenant.account_id).last()
     former = applied.get("access_key") or (creation.detail.get("key", "") if creation else "")
-    wanted = applied["access_key"] = given.access_key or former
-    if wanted == former and not AccessKey.objects.filter(pk=former).exists():
-        return [f"The root key {former} was deleted, and stays so. Give another to replace it."]
-    first_key(current, {"access_key": former, "given_access_key": former})
+    wanted = given.access_key or former
+    secrets = AccessKey.objects.filter(pk=wanted).values_list("secret", flat=True)
+    # Earlier charts recorded nothing, so the value may be older than the deletion of its key.
+    deletions = Audit.objects.filter(action="key.delete", subject=wanted)
+    is_old = wanted == former or ("access_key" not in applied and deletions.exists())
+    if (secret := secrets.first()) is None and is_old:
+        return [f"The root key {wanted} was deleted, and stays so. Give another to replace it."]
+    served, _ = first_key(current, {"access_key": former, "given_access_key": former})
+    if served != wanted and secrets.first() != secret:
+        raise CommandError(
+            f"The root key {wanted} is rotated, disabled or expired, so a new secret would replace"
+            " nothing. Change OBJSTORE_ROOT_ACCESS_KEY too."
+        )
+    applied["access_key"] = wanted
     return [f"The root key {wanted} replaces {former}."] if former not in ("", wanted) else []
 
 
@@ -53,13 +64,13 @@ def _apply_password(current: Config, applied: dict[str, str]) -> list[str]:
     given, name = current.cluster.admin_password, current.cluster.admin_user or ADMIN
     secret, former = current.console.secret_key_file.read_text(), applied.get("fingerprint")
     applied["fingerprint"] = salted_hmac(_ACTION, given, secret, algorithm="sha256").hexdigest()
-    if not given or former == applied["fingerprint"]:
+    if not given:
         return []
     if (user := User.objects.filter(username=name).first()) is None:
         return [f"The admin's password was not applied, because there is no log-in {name}."]
     if user.check_password(given):
         return []
-    if former is None:
+    if former in (None, applied["fingerprint"]):
         return [f"The password of {name} is not the given one. Change the value to apply it."]
     user.set_password(given)
     user.save(update_fields=["password"])

@@ -373,3 +373,24 @@ def test_a_chart_upgrade_brings_back_nothing_that_an_operator_replaced(hook, ins
     assert hook("upgrade", "first") == [successor]
     assert hook("upgrade", "second") == ["second"]
     assert User.objects.get().password == "chosen"
+
+
+def test_the_first_chart_upgrade_brings_back_no_key_that_was_given_later_and_deleted(hook):
+    hook(None, "first")
+    leaked = credentials.rotate("first", now=clock.now()).access_key
+    successor = credentials.rotate(leaked, now=clock.now()).access_key
+    credentials.delete("first")
+    credentials.delete(leaked)
+
+    assert hook("upgrade", leaked) == hook("upgrade", leaked) == [successor]
+    assert hook("upgrade", "second") == ["second"]
+
+
+def test_a_chart_upgrade_refuses_a_new_secret_for_a_rotated_key(hook):
+    hook("install", "first")
+    successor = credentials.rotate("first", now=clock.now()).access_key
+
+    with pytest.raises(CommandError, match="would replace nothing"):
+        hook("upgrade", "first", "other-secret")
+
+    assert successor in hook("upgrade", "first")
