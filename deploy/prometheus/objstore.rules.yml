@@ -111,7 +111,7 @@ groups:
         annotations: {summary: "Reads have found corrupt shards."}
 
       - alert: ObjstoreEncodeLag
-        expr: max(objstore_encode_lag_seconds) > 900
+        expr: max(objstore_encode_lag_seconds) > 900 unless max(max_over_time(objstore_copy_holds[15m])) > 0
         for: 1m
         labels: {severity: warning}
         annotations: {summary: "Erasure coding is more than 15 minutes behind."}

@@ -107,6 +107,7 @@ __all__ = [
 ]  # fmt: skip
 
 
+_INHERITED = dict(os.environ)
 _current: Config | None = None
 
 
@@ -178,6 +179,11 @@ def default_environment(name: str, value: str) -> None:
 def environment(changes: Mapping[str, str] | None = None) -> dict[str, str]:
     """The environment for a child process, with changes."""
     return {**os.environ, **(changes or {})}
+
+
+def inherited_environment() -> dict[str, str]:
+    """The environment for a user's own program: with nothing removed, and no settings added."""
+    return dict(_INHERITED)
 
 
 @contextmanager

@@ -32,6 +32,7 @@ from objstore_core.tenants.keyring import keyring
 from objstore_site.home.drives import present_drives
 from objstore_site.keys import evidence, nodes, on_drives, resealing
 from objstore_site.keys.nodes import NodeState
+from storage_nodes.cluster import copy_holds
 from storage_nodes.cluster.registration import cluster_key
 from storage_nodes.models import Node
 from storage_nodes.node import capability
@@ -41,7 +42,7 @@ GRACE_S = capability.LIFETIME_S + capability.SKEW_S
 # Every process has read its file by then, and every node has renewed its certificate.
 _SETTLE_S = 3 * key_files.RELOAD_S
 _RETRY_S = 1.0
-_LOCK = int.from_bytes(b"objkeys")
+_LOCK = copy_holds.KEY_ROTATION_LOCK
 
 WROTE_OWN = failpoints.declare(
     "keys.wrote_own", point="keys", doc="This host's key file is a phase ahead of the others."
@@ -74,6 +75,10 @@ class Rotation:
     def run(self) -> Result:
         """Start a rotation, or resume an unfinished one."""
         with _exclusively():
+            if held := copy_holds.current():
+                raise OperationAborted(
+                    f"A copy in progress could miss the new key. {copy_holds.describe(held[0])}"
+                )
             keyring().verify()
             cluster_key()
             keys = nodes.own_file(self.kind)

@@ -14,7 +14,7 @@ from uuid import UUID
 from django.db import Error, connection
 
 from objstore_core.base import clock
-from objstore_core.base.config import config
+from objstore_core.base.config import config, inherited_environment
 from objstore_core.base.errors import OperationAborted
 from objstore_core.base.io.files import replace_durably
 from objstore_core.base.version import COPY_HOLDS
@@ -60,7 +60,9 @@ class Holder:
         """Run the program under the hold. Returns its exit status, as a shell would."""
         with self._releasing_on_error():
             self._take_effect()
-            with subprocess.Popen(program) as child, _stopping_through(child):
+            # It needs the caller's descriptors for arguments like `--password-file <(...)`.
+            child = subprocess.Popen(program, env=inherited_environment(), close_fds=False)
+            with child, _stopping_through(child):
                 self._renew_during(child)
             self._wait(lambda: "")
         release(self.id)
@@ -146,6 +148,8 @@ def _still_moving(held_s: float) -> str:
     """What may yet move a file. The permission of a silent node runs out by itself."""
     if running := copy_holds.running_job_types():
         return f"running jobs ({', '.join(running)})"
+    if copy_holds.is_key_rotating():
+        return "a key rotation"
     in_use = Drive.objects.exclude(state=Drive.State.REMOVED).values("node_id")
     for node in Node.objects.filter(pk__in=in_use):
         secret = load(config().nodes.key_file).secret

@@ -15,12 +15,14 @@ from django.db.models import F
 from django.db.models.functions import Now
 
 from objstore_core.base.errors import OperationAborted
-from objstore_core.django_helpers import trail
+from objstore_core.django_helpers import statements, trail
 from objstore_core.jobs.catalogue import FAMILIES
 from objstore_core.jobs.models import LEASED, PAUSED, CopyHold, Job
 from objstore_core.tenants.models import Audit
 from storage_nodes.models import Drive
 
+# The advisory lock that `keys rotate` takes before it looks for holds.
+KEY_ROTATION_LOCK = int.from_bytes(b"objkeys")
 _RELEASE = "backup.release"
 _CAUSES = {
     "full": "was ended because writes needed the space",
@@ -56,6 +58,11 @@ def running_job_types() -> list[str]:
     """The held types of which a job has yet to finish its step."""
     jobs = Job.objects.filter(family__in=_job_types(), state__in=(LEASED, PAUSED))
     return sorted(set(jobs.filter(lease_until__gt=Now()).values_list("family", flat=True)))
+
+
+def is_key_rotating() -> bool:
+    """Whether another session is replacing a key file."""
+    return not statements.one(f"SELECT pg_try_advisory_xact_lock_shared({KEY_ROTATION_LOCK})")
 
 
 def current() -> list[dict[str, Any]]:

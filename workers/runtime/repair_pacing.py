@@ -33,7 +33,7 @@ WITH due AS NOT MATERIALIZED (
 ), sent AS (
     SELECT family, priority, sent_at FROM due
      WHERE family = ANY (%(pool)s) AND sent_at IS NOT NULL
-       AND NOT EXISTS (SELECT FROM job_family f WHERE f.name = due.family AND f.paused)
+       AND NOT EXISTS (SELECT FROM paused_job_types() p WHERE p.name = due.family)
 )
 SELECT EXISTS (SELECT FROM sent WHERE family = %(repair)s)
    AND NOT EXISTS (

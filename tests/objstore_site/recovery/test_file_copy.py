@@ -1,12 +1,14 @@
 """A hold keeps files in place, ends by itself, and tells its holder whether it lasted."""
 
 import json
+import os
 from dataclasses import replace
 from datetime import timedelta
 
+import psycopg
 import pytest
 from django.core.management.base import CommandError
-from django.db import OperationalError
+from django.db import OperationalError, connection
 
 from objstore_core.base import clock
 from objstore_core.base import config as configuration
@@ -131,3 +133,31 @@ def test_bad_arguments_take_no_hold(words):
         run("backup", "hold", *words.split())
 
     assert not copy_holds.current()
+
+
+def test_the_program_gets_the_callers_variables_and_descriptors(monkeypatch, tmp_path):
+    monkeypatch.setitem(configuration._INHERITED, "AWS_PROFILE", "offsite")
+    monkeypatch.setenv("EXPORTED_SETTING", "secret")
+    with (tmp_path / "seen").open("w") as file:
+        os.set_inheritable(file.fileno(), True)
+        script = f"echo $AWS_PROFILE $EXPORTED_SETTING > /dev/fd/{file.fileno()}"
+
+        run("backup", "hold", "--", "sh", "-c", script)
+
+    assert (tmp_path / "seen").read_text() == "offsite\n"
+
+
+@pytest.mark.parametrize("kind", ["master", "node"])
+def test_no_key_is_rotated_during_a_hold(kind):
+    copy_holds.begin(60, "test")
+
+    with pytest.raises(CommandError, match="could miss the new key"):
+        run("keys", "rotate", kind)
+
+
+def test_a_hold_waits_for_a_running_key_rotation():
+    with psycopg.connect(**connection.get_connection_params()) as other:
+        other.execute(f"SELECT pg_advisory_xact_lock({copy_holds.KEY_ROTATION_LOCK})")
+
+        with pytest.raises(OperationAborted, match="a key rotation"):
+            file_copy.Holder(0, print).hold_for(60)
