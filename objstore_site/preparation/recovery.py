@@ -14,8 +14,10 @@ import subprocess
 from collections.abc import Callable, Iterator
 from contextlib import contextmanager, suppress
 from dataclasses import replace
+from datetime import datetime
 from pathlib import Path
 
+import psycopg
 from django.db import connections
 
 from objstore_core.base import notices
@@ -46,6 +48,10 @@ from storage_nodes.journal.rebuild.report import Report
 log = logging.getLogger("objstore_site.recovery.automatic")
 
 _AUDIT = "INSERT INTO audit (actor, action, subject, detail) VALUES ('start', %s, 'automatic', %s)"
+_HELD_SINCE = """
+SELECT min(began) FROM copy_hold WHERE NOT EXISTS (
+    SELECT FROM drive WHERE state <> 'removed' AND uuid <> ALL (%s))
+"""
 _IS_IN_USE = """
 SELECT FROM pg_stat_activity WHERE datname = current_database() AND pid <> pg_backend_pid()
    AND starts_with(application_name, 'objstore')
@@ -97,16 +103,25 @@ class Recovery:
         with self._database() as connection:
             if not last_changes.complete_journal(connection, open_all(self._drives)[0]):
                 return
+            held_since = self._held_since(connection)
         former = database_files.set_aside(self._home, "before-recovery")
         try:
             with self._database():
-                result = self._rebuild("The database was copied while its server ran.")
+                result = self._rebuild("The database was copied while its server ran.", held_since)
         except Exception:
             log.exception("The copied database could not be rebuilt, so it is used as it is")
             shutil.rmtree(self._home.database)
             former.rename(self._home.database)
             return
         self._release(former, is_verified=not (result.versions_unreadable or result.gaps))
+
+    def _held_since(self, connection: Connection) -> datetime | None:
+        """When the hold began under which this copy was made; None if it lacks a drive."""
+        copied = [one.drive for one in open_all(self._drives)[0]]
+        since: datetime | None = None
+        with suppress(psycopg.Error), connection.transaction():  # earlier releases have no holds
+            [(since,)] = connection.execute(_HELD_SINCE, [copied])
+        return since
 
     def _replace_damaged(self) -> None:
         damage = self._facts.database.damage
@@ -141,7 +156,7 @@ class Recovery:
         notices.post(self._home.path, notices.RECOVERY, notice)
         self._facts = self._facts.with_database(damage="", unrepaired=str(notice))
 
-    def _rebuild(self, cause: str) -> Report:
+    def _rebuild(self, cause: str, held_since: datetime | None = None) -> Report:
         lost: list[str] = []
 
         def finish(connection: Connection, journal: history.History, result: Report) -> None:
@@ -157,6 +172,7 @@ class Recovery:
                 accept_gaps=self._accepts_gaps(),
                 finishers=steps,
                 progress=self._progress,
+                held_since=held_since,
             )
         except ConfigurationError as error:
             drives = [word for path in self._drives for word in ("--drive", str(path))]

@@ -20,7 +20,14 @@ from objstore_core.base.db import conninfo
 from objstore_core.base.errors import ConfigurationError, StoreError
 from objstore_core.base.wording import counted
 from objstore_core.tenants.keyring import keyring
-from storage_nodes.journal.rebuild import directories, history, new_history, pauses, tables
+from storage_nodes.journal.rebuild import (
+    directories,
+    history,
+    new_history,
+    pauses,
+    tables,
+    uncopied,
+)
 from storage_nodes.journal.rebuild.keys import adopt_key, keep_cluster
 from storage_nodes.journal.rebuild.remote import RemoteHost
 from storage_nodes.journal.rebuild.report import Report
@@ -46,10 +53,12 @@ def rebuild(
     nodes: Sequence[str] = (),
     finishers: Sequence[Finisher] = (),
     progress: Callable[[str], None] = lambda _: None,
+    held_since: datetime | None = None,
 ) -> Report:
     """Fill the empty database at `url`; ConfigurationError says why nothing was done.
 
     Access keys are left out on request: nobody opens them when the master key is lost.
+    `held_since` is for a whole copy that was made under a hold; see `uncopied`.
     """
     report = Report()
     started = monotonic()
@@ -79,7 +88,9 @@ def rebuild(
     if made := keep_cluster(config().nodes.key_file, report.cluster):
         report.notes.append(made)
     with conninfo.connect(replace(config().database, url=url), "objstore rebuild") as connection:
-        _fill(connection, told, found, report, accept_gaps, progress)
+        _fill(
+            connection, told, found, report, accept_gaps, progress, None if refused else held_since
+        )
         progress("saving the database")
         report.notes += new_history.begin_history(connection, found, "rebuild")
         for finish in finishers:
@@ -110,12 +121,18 @@ def _fill(
     report: Report,
     accept_gaps: bool,
     progress: Callable[[str], None],
+    held_since: datetime | None,
 ) -> None:
+    def leave_out_uncopied() -> None:
+        if held_since:
+            directories.survey(found)
+            uncopied.leave_out(connection, found, held_since, report)
+
     # Large sorts and index builds; this connection alone.
     connection.execute("SET LOCAL work_mem = '128MB'")
     connection.execute("SET LOCAL temp_buffers = '64MB'")
     tables.refuse_unless_empty(connection)
-    tables.fill(connection, told, report, progress)
+    tables.fill(connection, told, report, progress, leave_out_uncopied)
     connection.execute("SELECT ledger_recount(), reset_digests()")
     new_history.record_position(connection, told)
     report.gaps += new_history.missing_journal(connection, found, told)
@@ -123,7 +140,8 @@ def _fill(
     connection.execute(_SEED_CLOCK, [report.reached])
     pauses.restore(connection, report)
     progress("comparing the segments with the drives")
-    directories.survey(found)
+    if not held_since:
+        directories.survey(found)
     reconciler = Reconciler(connection, found, report)
     reconciler.run(datetime.fromisoformat(str(told.about["at"])))
     tables.raise_epochs(connection, reconciler.newest_epoch)

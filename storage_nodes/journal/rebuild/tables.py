@@ -101,6 +101,7 @@ def fill(
     history: History,
     report: Report,
     progress: Callable[[str], None] = lambda _: None,
+    before_replay: Callable[[], None] = lambda: None,
 ) -> None:
     """All tables but what only drives can tell."""
     _run(connection, "stage.sql")
@@ -109,6 +110,7 @@ def fill(
             _triggers(connection, name, "DISABLE")  # locks the table before its columns are cached
             _prepare(connection, name)
         _stage(connection, history, report, progress)
+        before_replay()
         progress(f"replaying {counted(report.changes, 'change')} on the snapshot")
         for table in TABLES:
             if table.kind is not None:

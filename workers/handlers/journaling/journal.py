@@ -31,7 +31,7 @@ from objstore_core.jobs import journal_placement
 from objstore_core.jobs.catalogue import JOURNAL
 from objstore_core.jobs.enqueue import enqueue
 from objstore_core.jobs.step import NotYet, Step
-from storage_nodes.cluster import holds
+from storage_nodes.cluster import copy_holds, holds
 from storage_nodes.formats.shard_name import JournalName, Kind
 from storage_nodes.journal import feed
 from storage_nodes.journal import files as journal_files
@@ -231,7 +231,9 @@ def _snapshot_is_due(known: rows.State) -> bool:
     if not known.segments:
         return False
     large = known.bytes >= max(LEAST_BYTES, known.snapshot_bytes)
-    return large or known.segments >= MOST_SEGMENTS or known.snapshot_is_old or _has_shrunk(known)
+    is_old = known.segments >= MOST_SEGMENTS or known.snapshot_is_old
+    # A snapshot lacks overwritten versions, which a file copy may have to fall back on.
+    return (large or is_old or _has_shrunk(known)) and not copy_holds.current()
 
 
 def _has_shrunk(known: rows.State) -> bool:

@@ -6,11 +6,13 @@ import psycopg
 import pytest
 
 from objstore_core.base.config import override
+from objstore_core.django_helpers import statements
 from objstore_site.recovery import comparison
 from storage_nodes.formats.pack_format import parse_record, record_length
 from storage_nodes.formats.shard_file import HEADER_SIZE
 from storage_nodes.journal.checking.comparison import Comparison
-from storage_nodes.journal.rebuild import directories
+from storage_nodes.journal.rebuild import directories, uncopied
+from storage_nodes.journal.rebuild.rebuilding import rebuild
 from storage_nodes.journal.rebuild.report import Report
 from storage_nodes.journal.rebuild.shards import Reconciler
 from tests.support.drives import SealedPack, ask, forget, located
@@ -148,3 +150,37 @@ def test_a_journal_file_that_a_kill_left_unrecorded_is_not_newer_data(source):
         assert not comparison.drives_have_more(connection, opened)
         connection.execute("DELETE FROM change")
         assert comparison.drives_have_more(connection, opened)
+
+
+@pytest.mark.parametrize("is_held", [True, False])
+def test_only_a_held_copy_falls_back_on_what_a_late_write_replaced(source, is_held):
+    space = source.bucket("")
+    take_snapshot()
+    for key in ("small", "large", "deleted", "twice"):
+        source.do(space, "put", key, b"1")
+    began = statements.one("SELECT clock_timestamp()")
+    source.do(space, "put", "twice", b"22")
+    for key in ("small", "large", "deleted", "twice", "new"):
+        source.do(space, "put", key, bytes(100_000 if key == "large" else 3))
+    source.do(space, "delete", "deleted")
+    paths = copy_drives(source)  # they get the journal, but none of these bodies
+
+    rebuild(source.target, list(paths.values()), held_since=began if is_held else None)
+
+    with psycopg.connect(source.target) as connection:
+        sizes = dict(connection.execute("SELECT key, size FROM version WHERE is_latest"))
+    late = {"small": 3, "large": 100_000, "twice": 3, "new": 3}
+    assert sizes == ({"small": 1, "large": 1, "twice": 1} if is_held else late)
+
+
+def test_a_record_counts_as_copied_while_any_drive_has_all_of_it(source):
+    pack = SealedPack(source.storage, [5000])
+    paths = copy_drives(source)
+    opened, _ = directories.open_all(list(paths.values()))
+    directories.survey(opened)
+    copied = uncopied._CopiedData(opened, {pack.id})
+
+    for drive in pack.drives:
+        assert copied.has(pack.id, 0, 5000)
+        cut(paths, pack, 4096, [drive])
+    assert not copied.has(pack.id, 0, 5000)
