@@ -60,7 +60,7 @@ def _replication() -> Iterator[Problem]:
                 f"fails: {error}" if error else f"is {lag // timedelta(minutes=1)} minutes behind"
             )
             text = f"Replication of {bucket} to {destination} {state.rstrip('.')}."
-            fix = "It continues once the destination takes writes."
+            fix = "It continues by itself once the cause is removed."
             yield _warning("replication-stalled", text, fix, f"{bucket}/{destination}")
 
 

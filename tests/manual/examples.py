@@ -14,6 +14,7 @@ REFERENCE = {
     "concepts.md",
     "configuration.md",
     "dashboard.md",
+    "problems.md",
     "idle.md",
     "index.md",
     "memory.md",

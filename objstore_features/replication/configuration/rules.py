@@ -32,6 +32,7 @@ from objstore_features.replication.transfers import backlog, links, table_files
 # Gets the present rules under the bucket's lock, and raises to prevent the change.
 Precondition = Callable[[ReplicationConfiguration | None], None]
 
+NEEDS_VERSIONING = "Versioning must be enabled on a bucket to replicate it."
 _CLASS_NAME = re.compile(r"[A-Z][A-Z0-9_]{0,63}")
 _SESSION_NAME = "s3-replication"
 
@@ -115,7 +116,7 @@ def _check(run_as: Delegation, bucket: BucketView, rules: ReplicationConfigurati
     """Refuse rules that cannot work. Each object is authorized later, when it is sent."""
     principal = delegating.load(run_as)
     targets = {
-        arn: links.local_destination(bucket, arn)
+        arn: links.local_destination(bucket, arn, needs_versioning=False)
         for arn in sorted(rules.destinations)
         if links.remote_of(bucket, arn) is None
     }
@@ -135,8 +136,9 @@ def _check(run_as: Delegation, bucket: BucketView, rules: ReplicationConfigurati
             wanted += unless_denied("s3:PutObject")
             wanted += unless_denied("s3:DeleteObject") if rule.delete_markers else []
         permissions.require_for_prefix(principal, INTERNAL, target, prefix, wanted)
-    if bucket.versioning != ENABLED:
-        raise InvalidRequest("Versioning must be enabled on a bucket to replicate it.")
+    # Last, so that nobody turns it on for a rule that is then refused for another reason.
+    if names := [one.name for one in (bucket, *targets.values()) if one.versioning != ENABLED]:
+        raise InvalidRequest(f"{NEEDS_VERSIONING} Enable versioning on {' and '.join(names)}.")
 
 
 def _at_destination(source: BucketView, rule: ReplicationRule) -> list[Permission]:

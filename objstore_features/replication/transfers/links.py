@@ -42,14 +42,10 @@ def remote_of(bucket: BucketView, arn: str) -> Remote | None:
     return remote
 
 
-def local_destination(bucket: BucketView, arn: str) -> BucketView:
+def local_destination(bucket: BucketView, arn: str, *, needs_versioning: bool = True) -> BucketView:
     _, name = parse_destination(arn)
-    row = (
-        directory.at_home()
-        .filter(name=name, tenant_id=bucket.tenant_id, versioning=ENABLED)
-        .first()
-    )
-    if row is None or row.id == bucket.id:
+    row = directory.at_home().filter(name=name, tenant_id=bucket.tenant_id).first()
+    if row is None or row.id == bucket.id or (needs_versioning and row.versioning != ENABLED):
         raise InvalidRequest(
             f"{name} must be another bucket of this tenant, with versioning enabled."
         )

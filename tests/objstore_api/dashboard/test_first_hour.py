@@ -61,6 +61,8 @@ def test_a_replication_rule_turns_versioning_on_unless_its_bucket_is_missing(cli
     assert client.post(path, posted).status_code == 200
     assert "Status" not in s3.get_bucket_versioning(Bucket=bucket)
     s3.create_bucket(Bucket=other)
+    assert client.post(path, posted | {"storage_class": "a b"}).status_code == 200
+    assert "Status" not in s3.get_bucket_versioning(Bucket=other)
     assert client.post(path, posted).status_code == 302
     assert s3.get_bucket_versioning(Bucket=other)["Status"] == "Enabled"
     [rule] = s3.get_bucket_replication(Bucket=bucket)["ReplicationConfiguration"]["Rules"]

@@ -18,6 +18,7 @@ from objstore_api.rest.configuration import Json
 from objstore_core.base.errors import (
     AccessDenied,
     InvalidArgument,
+    InvalidRequest,
     NoSuchConfiguration,
     PreconditionFailed,
 )
@@ -73,8 +74,9 @@ class SettingsForm(forms.Form):
         """If the change cannot be undone: a `template` that shows its effect, and its context."""
         return {}
 
-    def before_save(self, view: BucketPage) -> None:
-        """Make the other changes that a rule needs."""
+    def mend(self, view: BucketPage, refusal: InvalidRequest) -> None:
+        """Make the change that a refused rule needs, or raise the refusal."""
+        raise refusal
 
     def after_save(self, view: BucketPage) -> None:
         """Follow up on a change that was stored."""
@@ -223,8 +225,12 @@ class RulesPage(SettingsPage):
                 rule = form.document()
                 if review := self.review(rule):
                     return self.show(self.editor_template, form=form, **review)
-                form.before_save(self)
-                self.save(self.rule_form.part, self.to_document([*before, rule, *after]), etag)
+                document = self.to_document([*before, rule, *after])
+                try:
+                    self.save(self.rule_form.part, document, etag)
+                except InvalidRequest as refusal:
+                    form.mend(self, refusal)
+                    self.save(self.rule_form.part, document, etag)
                 form.after_save(self)
                 return self.done(f"Saved the {self.noun}.", self.url(self.tab))
         return self.show(self.editor_template, form=form)

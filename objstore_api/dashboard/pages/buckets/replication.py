@@ -10,7 +10,7 @@ from django.contrib import messages
 from django.db.models import Q
 from django.http import HttpRequest, HttpResponse
 
-from buckets import control, directory
+from buckets import control
 from buckets.configuration.replication import parse_destination
 from objstore_api.dashboard.form_fields import SuggestingInput
 from objstore_api.dashboard.pages.buckets.base import BucketPage
@@ -25,16 +25,12 @@ from objstore_api.dashboard.pages.buckets.fields import (
 from objstore_api.dashboard.router import page
 from objstore_api.rest.configuration import Json
 from objstore_core.base.errors import InvalidArgument, InvalidRequest
-from objstore_core.base.names import is_bucket_name
+from objstore_features.replication.configuration.rules import NEEDS_VERSIONING
 from objstore_features.replication.models import Remote
 from objstore_features.replication.peers.remotes import enable_versioning
 
 # The fields of a rule that the form does not show, and keeps.
 _KEPT = ("account", "metrics", "metrics_minutes", "replication_time", "replication_time_minutes")
-
-
-def _has_object_lock(name: str) -> bool:
-    return directory.at_home().filter(name=name, object_lock=True).exists()
 
 
 class ReplicationForm(SettingsForm):
@@ -74,20 +70,14 @@ class ReplicationForm(SettingsForm):
             self.initial["remote"], self.initial["bucket"] = parse_destination(destination)
         self.initial["versioning"] = not destination
 
-    def before_save(self, view: BucketPage) -> None:
+    def mend(self, view: BucketPage, refusal: InvalidRequest) -> None:
+        if not (self.cleaned_data["versioning"] and refusal.message.startswith(NEEDS_VERSIONING)):
+            raise refusal
         names = [view.bucket]
-        if not self.cleaned_data["versioning"]:
-            return
         if not self.cleaned_data["remote"]:
-            names.append(self.cleaned_data["bucket"])
-            if names[1] == view.bucket or not is_bucket_name(names[1]):
-                raise InvalidArgument("The destination must be the name of another bucket.")
-        # Both are read first, so that a mistyped name changes nothing.
+            names.insert(0, self.cleaned_data["bucket"])
         paths = {name: f"buckets/{name}/versioning" for name in names}
         current = {name: view.api.get(path) for name, path in paths.items()}
-        # Versioning cannot be undone, and a bucket without it has no object lock either.
-        if not current[names[-1]]["enabled"] and _has_object_lock(view.bucket):
-            raise InvalidRequest(f"Enable object lock on {names[-1]} first.")
         for name, found in current.items():
             if not found["enabled"]:
                 limits = {key: found[key] for key in ("max_versions", "retention_days")}
