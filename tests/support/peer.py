@@ -13,6 +13,7 @@ from typing import Any
 from objstore_api.s3.http.connection import Connection
 from objstore_api.s3.http.connections import Connections
 from objstore_api.s3.http.exchange import Application, Message, bare_refusal
+from objstore_core.base.io import load
 
 # Heads of requests; a PUT's wants the length of its body.
 GET = b"GET /key?versions HTTP/1.1\r\nHost: store\r\n\r\n"
@@ -76,6 +77,7 @@ class Peer:
     """A client at the other end of one connection to an application."""
 
     def __init__(self, application: Application, refusing: Application = bare_refusal) -> None:
+        load._streak = 0  # this connection may get the id of an earlier test's
         self.connections = Connections(
             application, keep_alive_s=60, head_s=30, stall_s=60, refusing=refusing
         )
