@@ -82,7 +82,8 @@ CompleteMultipartUpload 10,000 parts. The message of `400 MalformedXML` names th
 - ACLs, bucket policies, CORS and POST forms are described in [Access control](access-control.md).
 - Temporary credentials, and the IAM and STS APIs on the same port, are described in [IAM](iam.md).
 - A signature may treat the Unicode spaces in a header as plain ones, and may cover an
-  `Expect: 100-continue` that a proxy has dropped.
+  `Expect: 100-continue` that a proxy has dropped, or an `Accept-Encoding: identity` that it
+  has replaced.
 - A PUT with neither `Content-Length` nor `Transfer-Encoding` is `411`. Under `objstore server` or
   `s3.empty_put_without_length`, it stores an empty object.
 - A request may be signed with an empty region, except in a POST form.

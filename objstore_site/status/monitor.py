@@ -5,6 +5,7 @@ from __future__ import annotations
 import logging
 import socket
 import threading
+from collections import Counter
 from collections.abc import Callable
 from concurrent.futures import Future, wait
 from contextlib import suppress
@@ -15,6 +16,7 @@ from django.db import DatabaseError, connection
 
 from objstore_core.base import clock, notices
 from objstore_core.base.config import config
+from objstore_core.base.observability import metrics
 from objstore_core.jobs import instance
 from objstore_features.health import addresses, messages, saved_addresses
 from objstore_features.health.addresses import Address
@@ -57,6 +59,8 @@ class Monitor:
         for key in acknowledged:
             self._tracker.forget(key)
         self._print_changes(report)
+        codes = Counter((one.code,) for one in self._tracker.open.values())
+        metrics.problems.values = {labels: float(count) for labels, count in codes.items()}
         due_at = min(began_at + EVERY_S, self._tracker.due_at)
         if self._outbox:
             recipients = [one for one in known if not one.is_heartbeat]

@@ -262,6 +262,7 @@ select_waiting = Metric("objstore_select_waiting", GAUGE, "S3 Select queries tha
 drives_in_doubt = Metric("objstore_drives_in_doubt", STATE, "Drives that have newer data than the database (ahead), or that the last recovery could not see (unverified). Any of them holds collection.", "state")
 metadata_damaged = Metric("objstore_metadata_damaged", STATE, "1 while a check has found damage in the database that is not repaired yet.")
 metadata_check_age = Metric("objstore_metadata_check_age_seconds", STATE, "Time since the last whole check of the database began.")
+problems = Metric("objstore_problems", STATE, "Open problems of `objstore status`, without the acknowledged ones.", "code")
 copy_holds = Metric("objstore_copy_holds", STATE, "Number of holds that keep files in place for `objstore backup hold`.")
 ownership_held = Metric("objstore_ownership_held", STATE, "1 while work waits for `objstore cluster take-ownership`.")
 journal_lag = Metric("objstore_journal_lag_seconds", STATE, "Age of the oldest change not yet copied to drives.")

@@ -7,6 +7,7 @@ import pytest
 from objstore_core.base import clock, notices
 from objstore_core.base.config import config, override
 from objstore_core.base.names import random_hex
+from objstore_core.base.observability import metrics
 from objstore_features.health import delivery
 from objstore_features.health.outbox import Outbox
 from objstore_features.health.problems import Problem, State
@@ -71,6 +72,7 @@ def test_a_dead_disk_and_its_consequences_are_one_message_and_one_all_clear(worl
     assert world.lasts(20, SHARDS, DRIVE) == ["degraded: drive-down"]
     assert world.lasts(3000, SHARDS, DRIVE) == []
     assert world.lasts(100, SHARDS) == ["resolved: drive-down"]
+    assert metrics.problems.values == {("segments-degraded",): 1}
     assert "Shards are missing" in world.bodies[-1]
     assert world.lasts(2000) == []
     assert [line.partition(":")[0] for line in world.lines] == [

@@ -19,6 +19,7 @@ def test_the_latest_progress_is_shown_every_few_seconds(monkeypatch, capsys):
             runner.send(answer)
         return Mock()
 
+    monkeypatch.setattr(preparing, "_REPORT_EVERY_S", 3)
     monkeypatch.setattr(preparing, "monotonic", count().__next__)
     preparation = preparing.Preparation(Mock(preparing=child), Terminal())
 

@@ -16,7 +16,7 @@ def runner(tmp_path, monkeypatch):
     made = SimpleNamespace(now=0, lines=[], sent=[], crashes=crashes.Crashes())
     for module in (announcer, crashes):
         monkeypatch.setattr(module, "monotonic", lambda: made.now)
-    monkeypatch.setattr(announcer, "_start_sending", made.sent.extend)
+    monkeypatch.setattr(announcer, "_start_sending", lambda some, home: made.sent.extend(some))
     terminal = SimpleNamespace(say=made.lines.append, last_step="cluster waiting for h2")
     made.announcer = announcer.Announcer(terminal, made.crashes)
     (tmp_path / "run").mkdir()

@@ -138,7 +138,7 @@ def test_a_takeover_outlasts_an_outage_and_fences_the_former_owner(place, is_tru
 
 def test_an_outdated_database_is_not_taken_for_a_copy(place, monkeypatch):
     place.text = OwnerRecord(history=UUID(int=7), position=1, written_s=0).encode()
-    monkeypatch.setattr(places.holds, "may_collect", lambda: False)
+    monkeypatch.setattr(places.holds, "is_compared", lambda: False)
 
     with pytest.raises(NotOwner):
         place.renew()
