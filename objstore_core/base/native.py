@@ -39,6 +39,12 @@ class Extension(Protocol):
     ) -> bytes:
         """The checksum of each block."""
 
+    def highway_hash(self, key: bytes, content: bytes, vectors: int, /) -> bytes:
+        """HighwayHash-256. An older build lacks this function."""
+
+    def s2_decode(self, elements: bytes, size_bytes: int, /) -> bytes | None:
+        """An S2 block of that size, or None if invalid or over 4 MiB. An older build lacks this."""
+
 
 def _load() -> Extension | None:
     try:

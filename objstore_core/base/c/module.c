@@ -9,6 +9,8 @@ static PyMethodDef functions[] = {
     {"compress_lanes", compress_lanes, METH_VARARGS, NULL},
     {"read_blocks", read_blocks, METH_VARARGS, NULL},
     {"sum_blocks", sum_blocks, METH_VARARGS, NULL},
+    {"highway_hash", highway_hash, METH_VARARGS, NULL},
+    {"s2_decode", s2_decode, METH_VARARGS, NULL},
     {NULL, NULL, 0, NULL},
 };
 

@@ -20,3 +20,9 @@ PyObject *compress_lanes(PyObject *module, PyObject *args);
 int has_crc_instructions(void);
 PyObject *read_blocks(PyObject *module, PyObject *args);
 PyObject *sum_blocks(PyObject *module, PyObject *args);
+
+/* highwayhash.c */
+PyObject *highway_hash(PyObject *module, PyObject *args);
+
+/* s2.c */
+PyObject *s2_decode(PyObject *module, PyObject *args);

@@ -1,0 +1,1 @@
+"""Seeded histories written through real MinIO releases, and what those then serve."""
