@@ -9,6 +9,7 @@ from __future__ import annotations
 
 from collections.abc import Callable, Iterator, Mapping
 from contextlib import contextmanager
+from datetime import datetime
 from uuid import UUID
 
 from django.db import IntegrityError, connection, transaction
@@ -73,6 +74,7 @@ def create(
     container_name: str | None = None,
     actor: str = "",
     claims_name: bool = True,
+    created: datetime | None = None,
 ) -> BucketView:
     """Create a bucket. One's own bucket is returned as it is when nothing asked for differs.
 
@@ -100,6 +102,7 @@ def create(
                 container_name=container_name or _container_name_if_taken(tenant_id, name),
                 versioning=ENABLED if object_lock else "",
                 follows_default=not storage_policy,
+                **({"created": created} if created else {}),
                 **settings,
             )
             _check_number(tenant_id)

@@ -8,12 +8,12 @@ KEY_NAME = re.compile(r"[A-Za-z0-9][A-Za-z0-9._-]{0,63}")
 MAX_KEY_ID_LENGTH = 2048
 
 _KEY_ID = re.compile(
-    rf"(?:arn:[a-z-]+:kms:[a-z0-9-]*:[0-9]*:(?:key|alias)/|alias/)?({KEY_NAME.pattern})"
+    rf"(?:arn:[a-z-]+:kms:[a-z0-9-]*:[0-9]*:(?:key|alias)/|alias/|arn:aws:kms:)?({KEY_NAME.pattern})"
 )
 
 
 def name_of(key_id: str) -> str | None:
-    """The name in `NAME`, `alias/NAME` or a KMS ARN; None if the id has no such form."""
+    """The name in `NAME`, `alias/NAME` or an ARN of AWS or MinIO; None for any other form."""
     if len(key_id) > MAX_KEY_ID_LENGTH:
         return None
     if key_id.endswith("alias/aws/s3"):

@@ -5,6 +5,7 @@ from __future__ import annotations
 import logging
 import time
 from collections import deque
+from collections.abc import Sequence
 from contextlib import suppress
 from dataclasses import dataclass
 from datetime import timedelta
@@ -27,6 +28,7 @@ from objstore_core.base.errors import IncompleteBody, NoSuchUpload, Precondition
 from objstore_core.base.observability import metrics
 from objstore_core.django_helpers import statements
 from objstore_core.jobs.step import NotYet
+from objstore_features.importing.findings import ATTRIBUTE
 from objstore_features.importing.selection import KEY_IS_TAKEN
 from objstore_features.importing.updates import Attributes
 from objstore_features.importing.versions import ChangedAtSource, Copy, RemoteVersion
@@ -92,6 +94,7 @@ class _Result:
     error: Exception | None = None
     counts: bool = True
     attributes: Attributes | None = None
+    differences: Sequence[str] = ()
 
 
 class Copier:
@@ -159,6 +162,14 @@ class Copier:
         self._remember([one for one in results if one.is_done and one.error is None])
         for result in results:
             item, error = result.item, result.error
+            if result.differences:
+                self._report.add(
+                    ATTRIBUTE,
+                    bucket=result.bucket.name,
+                    key=item.key,
+                    version=result.version.version_id,
+                    detail=f"It is here without its {' and '.join(result.differences)}.",
+                )
             if not result.is_done:
                 attempts = item.attempts + result.counts if error else 0
                 wait_s = backoff_s(attempts) if result.counts else OUTAGE_WAIT_S
@@ -210,7 +221,7 @@ class Copier:
         copy = Copy(store, self._client, self._principal, bucket, result.version)
         try:
             result.is_done = await copy.step(item.known_tags)
-            result.attributes = copy.attributes
+            result.attributes, result.differences = copy.attributes, copy.differences
         except Exception as error:
             if not isinstance(error, (StoreError, Refused, *CLIENT_ERRORS)):
                 log.exception("Import failed", extra={"bucket": bucket.name, "key": item.key})

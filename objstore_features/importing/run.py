@@ -5,6 +5,8 @@ from __future__ import annotations
 from collections.abc import Generator, Iterator, Sequence
 from contextlib import contextmanager
 from dataclasses import asdict
+from datetime import datetime
+from functools import cached_property
 from itertools import islice
 from typing import Any
 
@@ -36,7 +38,7 @@ from objstore_features.importing import (
 from objstore_features.importing.copying import Copier, is_temporary, source_answers
 from objstore_features.importing.description import describe
 from objstore_features.importing.services import Services
-from objstore_features.importing.source import list_buckets, source_buckets
+from objstore_features.importing.source import creation_dates, list_buckets, source_buckets
 from objstore_features.importing.starting import start
 from objstore_features.importing.versions import RemoteVersion
 from objstore_features.replication.access.principal import Principal
@@ -183,7 +185,10 @@ class Importer:
             bucket = self._imagined(name, versioning)
         else:
             bucket = self._prepared(name, versioning, phase)
-        theirs = versions.listing(self._client, name, after, is_versioned=bool(versioning))
+        keeps_keys = not settings.has_own_key(self._client, bucket)
+        theirs = versions.listing(
+            self._client, name, after, is_versioned=bool(versioning), keeps_keys=keeps_keys
+        )
         keys = inventory.by_key(theirs, inventory.entries(bucket.id, after))
         is_listed = phase == "copy" or not self._is_dry
         search = None
@@ -210,15 +215,23 @@ class Importer:
             for problem, detail in found:
                 self._report.add(problem, bucket=name, detail=detail)
 
+    @cached_property
+    def _creation_dates(self) -> dict[str, datetime]:
+        return creation_dates(self._client)
+
     def _prepared(self, name: str, versioning: str | None, phase: str) -> BucketView:
-        bucket = control.create(self._run.tenant_id, name, region=config().s3.region, actor=_ACTOR)
+        is_new = not Bucket.objects.filter(name=name).exists()
+        created = self._creation_dates.get(name) if is_new else None
+        bucket = control.create(
+            self._run.tenant_id, name, region=config().s3.region, actor=_ACTOR, created=created
+        )
         if versioning and not bucket.versioning:
             settings.require(bucket, "PutBucketVersioning")
             control.set_versioning(bucket.id, versioning, actor=_ACTOR)
             bucket = control.get(name)
         if phase == "copy":
             settings.prepare(self._client, bucket, _ACTOR)
-        return bucket
+        return control.get(name)
 
     def _imagined(self, name: str, versioning: str | None) -> BucketView:
         """The bucket as an import would find or create it. Saves nothing."""

@@ -15,7 +15,7 @@ from buckets import control
 from buckets.configuration.access import BucketPolicy, PublicAccessBlock
 from buckets.configuration.cors import CorsConfiguration, CorsRule
 from buckets.configuration.document import Document
-from buckets.configuration.encryption import BucketEncryption
+from buckets.configuration.encryption import SSE_KMS, BucketEncryption
 from buckets.configuration.object_lock import DefaultRetention
 from buckets.configuration.replication import REPLICA
 from buckets.configuration.tags import BucketTags
@@ -23,10 +23,10 @@ from buckets.values import BucketView
 from objects.access.operations import OPERATIONS
 from objects.access.parameters import Parameters
 from objects.models import Version
-from objstore_core.base.errors import StoreError
-from objstore_core.kms import control as kms
+from objstore_core.base.errors import KMSUnavailableException, StoreError
+from objstore_core.kms.names import DEFAULT_KEY, name_of
 from objstore_core.tenants.iam import delegating
-from objstore_features.importing import lifecycle, minio_policy
+from objstore_features.importing import encryption, lifecycle, minio_policy
 from objstore_features.replication.access import permissions
 from objstore_features.replication.access.permissions import INTERNAL, Permission
 from objstore_features.replication.errors import reason_of
@@ -34,6 +34,7 @@ from objstore_features.replication.peers.unknown_elements import UNKNOWN
 
 Json = dict[str, Any]
 
+_KEY_IS_REPLACED = "The tenant cannot have a KMS key of that name, so the default key is used."
 # Settings that are reported if the source has them.
 _LEFT_BEHIND = {
     "replication": "get_bucket_replication",
@@ -74,12 +75,38 @@ def prepare(client: Any, bucket: BucketView, actor: str) -> None:
         if is_enabled and not bucket.object_lock:
             require(bucket, _OPERATIONS["object lock"])
             control.set_object_lock(bucket.id, None, actor=actor)
-    with suppress(StoreError, ClientError):
+    try:
         answer = read(client, "get_bucket_encryption", bucket.name)
         default = _encryption(answer) if answer else None
         if default and default.KIND not in bucket.documents:
             require(bucket, _OPERATIONS["encryption"])
-            control.configure(bucket.id, default, actor=actor)
+            control.configure(bucket.id, _with_usable_key(default, bucket), actor=actor)
+    except KMSUnavailableException:
+        raise  # the import waits, so that the bucket does not go on in plaintext
+    except (StoreError, ClientError):
+        pass
+
+
+def has_own_key(client: Any, bucket: BucketView) -> bool:
+    """Whether the bucket has a default KMS key that the source's lacks. It takes precedence."""
+    ours = bucket.configuration.get(BucketEncryption)
+    if ours is None or ours.algorithm != SSE_KMS:
+        return False
+    with suppress(StoreError, ClientError):
+        theirs = _encryption(read(client, "get_bucket_encryption", bucket.name))
+        if theirs is not None and theirs.algorithm == SSE_KMS:
+            return name_of(theirs.key_id or DEFAULT_KEY) != name_of(ours.key_id or DEFAULT_KEY)
+    return True
+
+
+def _with_usable_key(
+    default: BucketEncryption, bucket: BucketView, *, is_dry: bool = False
+) -> BucketEncryption:
+    if default.key_id is None:
+        return default
+    return BucketEncryption(
+        SSE_KMS, encryption.key_for(default.key_id, bucket.tenant_id, is_dry=is_dry)
+    )
 
 
 def carry(
@@ -100,6 +127,10 @@ def carry(
             elif document.KIND not in bucket.documents:
                 tags = document.tags if isinstance(document, BucketTags) else None
                 require(bucket, _OPERATIONS[name], tags)
+                if isinstance(document, BucketEncryption):
+                    wanted, document = document, _with_usable_key(document, bucket, is_dry=is_dry)
+                    if document != wanted:
+                        dropped.append(_KEY_IS_REPLACED)
                 is_public = isinstance(document, BucketPolicy) and document.compiled.is_public
                 if is_public and "public access block" in left_out:
                     left_out[name] = "It is public, and the public access block was left out."
@@ -107,8 +138,6 @@ def carry(
                     left_out[name] = "It would also apply to objects that were written here."
                 elif is_dry:
                     bucket.configuration.check(document)
-                    if isinstance(document, BucketEncryption) and document.key_id is not None:
-                        kms.require_usable(document.key_id, bucket.tenant_id)
                 elif isinstance(document, DefaultRetention):
                     control.set_object_lock(bucket.id, document, actor=actor)
                 else:
@@ -161,6 +190,8 @@ def _convert(
         report(f"{element} is not supported here, and was left out.")
     if not answer or name == "versioning":  # that was set before the objects were copied
         return None
+    if name == "encryption":
+        return _encryption(answer, report)
     if name != "policy":
         return _CONVERTERS[name](answer)
     text = answer["Policy"]
@@ -210,12 +241,21 @@ def _tags(listed: list[Json]) -> dict[str, str]:
     return {tag["Key"]: tag["Value"] for tag in listed}
 
 
-def _encryption(given: Json) -> BucketEncryption | None:
+def _encryption(
+    given: Json, report: Callable[[str], None] = lambda _: None
+) -> BucketEncryption | None:
     rules = given.get("ServerSideEncryptionConfiguration", {}).get("Rules") or [{}]
     default = rules[0].get("ApplyServerSideEncryptionByDefault")
     if not default:
         return None
-    return BucketEncryption(default["SSEAlgorithm"], default.get("KMSMasterKeyID") or None)
+    algorithm, key_id = default["SSEAlgorithm"], default.get("KMSMasterKeyID") or None
+    if algorithm == "aws:kms:dsse":
+        algorithm = SSE_KMS
+        report("DSSE-KMS is not supported here, so SSE-KMS is used.")
+    if key_id and name_of(key_id) is None:
+        key_id = DEFAULT_KEY
+        report(_KEY_IS_REPLACED)
+    return BucketEncryption(algorithm, key_id)
 
 
 def _default_retention(given: Json) -> DefaultRetention | None:
@@ -238,7 +278,6 @@ _CONVERTERS: dict[str, Callable[[Json], Document | None]] = {
     "public access block": lambda given: PublicAccessBlock(
         **_snake_case(given["PublicAccessBlockConfiguration"])
     ),
-    "encryption": _encryption,
     "object lock": _default_retention,
     "tags": lambda given: BucketTags(_tags(given["TagSet"])),
     "CORS": lambda given: CorsConfiguration(

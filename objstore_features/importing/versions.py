@@ -21,6 +21,7 @@ from objects.values.validation import STORED_HEADERS
 from objstore_core.base.db.pools import MISC
 from objstore_core.base.errors import IncompleteBody
 from objstore_core.base.io.streams import EMPTY
+from objstore_features.importing import details, encryption
 from objstore_features.importing.updates import Attributes, ImportedCopy, attributes
 from objstore_features.replication.access.destination_access import Writer
 from objstore_features.replication.access.permissions import INTERNAL
@@ -39,6 +40,8 @@ from objstore_features.replication.receiving.staging import Staging
 from objstore_features.replication.transfers.pump import piece_bytes, size_class
 
 _META = "x-amz-meta-"
+# Among the recorded attributes: `details` found no difference, and what it compares never changes.
+_COMPARED = "compared"
 _IS_HERE = "SELECT true FROM version WHERE same(id, %s)"
 
 
@@ -63,6 +66,8 @@ class RemoteVersion:
     # For a version that the source no longer lists: its id here, and that of its replacement.
     gone: UUID | None = None
     successor: UUID | None = None
+    # Whether its KMS key at the source comes before the bucket's default key.
+    keeps_key: bool = False
 
     def identity(self, bucket: BucketView) -> UUID:
         """Its id here: the same in every run, and starting with its time as our own ids do."""
@@ -74,7 +79,7 @@ class RemoteVersion:
 
 
 def listing(
-    client: RemoteClient, bucket: str, after: str, *, is_versioned: bool
+    client: RemoteClient, bucket: str, after: str, *, is_versioned: bool, keeps_keys: bool = False
 ) -> Iterator[RemoteVersion]:
     """By key, and oldest first within a key."""
     for key, group in groupby(_rows(client, bucket, after, is_versioned), lambda one: one.key):
@@ -92,6 +97,7 @@ def listing(
         for moment, tied in groupby(versions, key=lambda one: one.placed_at or one.modified):
             for number, version in enumerate(tied):
                 version.ordinal = moment.microsecond * 10**6 + number
+                version.keeps_key = keeps_keys
                 yield version
 
 
@@ -145,6 +151,10 @@ class Copy:
 
         # What the source has, once a step has finished.
         self.attributes = attributes({}, Lock())
+        # What the version here lacks, apart from those.
+        self.differences: list[str] = []
+        self._answer: dict[str, Any] = {}
+        self._known = version.known and {n: v for n, v in version.known.items() if n != _COMPARED}
 
     async def step(self, known_tags: dict[str, str] | None) -> bool:
         """Copy the version, or the next piece of a large one. Returns whether it is finished.
@@ -162,17 +172,25 @@ class Copy:
         manifest.tags = await _tags(self._client, self._where)
         # A worker may have been killed between a commit and its record.
         is_here = known_tags is not None or await self._is_here(manifest.identity)
+        is_compared = is_here and _COMPARED in (version.known or {})
         if not is_here:
             if not await self._download(await self._writer(), manifest):
                 return False
-        elif self._bucket.object_lock:
-            manifest.lock = _lock(await self._client.acall("head_object", **self._where))
+        elif self._bucket.object_lock or not is_compared:
+            self._answer = await self._head()
+            manifest.lock = _lock(self._answer) if self._bucket.object_lock else None
         lock = manifest.lock or ObjectLock()
         self.attributes = attributes(
             manifest.tags, Lock(lock.lock_mode, lock.lock_until, lock.lock_hold)
         )
-        if is_here and self.attributes != version.known:
+        if is_here and self.attributes != self._known:
             await self._copy_here(manifest.identity).update(self.attributes)
+        if not is_compared:
+            self.differences = await details.differences(
+                store, manifest.identity, self._answer, with_key=version.keeps_key
+            )
+        if not self.differences:
+            self.attributes[_COMPARED] = True
         return True
 
     async def abandon(self) -> None:
@@ -199,7 +217,7 @@ class Copy:
         return Writer(found, INTERNAL, is_import=True)
 
     def _copy_here(self, identity: UUID) -> ImportedCopy:
-        key, known = self._version.key, self._version.known
+        key, known = self._version.key, self._known
         return ImportedCopy(self._store, self._principal, self._bucket, key, identity, known)
 
     async def _remove(self, identity: UUID) -> None:
@@ -222,6 +240,15 @@ class Copy:
                 raise ChangedAtSource("The source has it but did not list it, so it was kept.")
         await self._copy_here(identity).remove()
 
+    async def _head(self) -> dict[str, Any]:
+        return await self._client.acall("head_object", ChecksumMode="ENABLED", **self._where)
+
+    async def _kms_encryption(self, theirs: str) -> Encryption:
+        key_id = await self._store.control(
+            lambda: encryption.key_for(theirs, self._bucket.tenant_id)
+        )
+        return Encryption(mode="aws:kms", replica_key_id=key_id)
+
     async def _is_here(self, identity: UUID) -> bool:
         return bool(await self._store.lanes.fetch(MISC, _IS_HERE, (identity,)))
 
@@ -233,16 +260,31 @@ class Copy:
 
     async def _download(self, writer: Writer, manifest: Manifest) -> bool:
         version, staging, part = self._version, None, range(manifest.size)
-        asked = self._where | {"IfMatch": f'"{version.etag}"'}
+        asked = self._where | {"ChecksumMode": "ENABLED"}
+        if version.size:  # MinIO refuses the ETag of an encrypted folder object
+            asked["IfMatch"] = f'"{version.etag}"'
         if size_class(version.size) == "large":
             staging, size = await self._staging(writer, manifest), piece_bytes(version.size)
             # If only the commit is missing, the last piece is fetched again for its headers.
             part = part[min(staging.received, version.size - 1) // size * size :][:size]
             manifest.piece = Piece(size=size, offset=part.start)
             asked["Range"] = f"bytes={part.start}-{part.stop - 1}"
+        # These come before the last bytes, whose If-Match shows that they are of the same object.
+        if part.stop == version.size:
+            manifest.parts = await details.read_parts(
+                self._client, self._where, version.etag, version.size
+            )
+            if staging is not None:  # a range has no checksum
+                self._answer = await self._head()
         response = await self._client.acall("get_object", **asked)
         with closing(response["Body"]) as stream:
+            if not version.size and response.get("ContentLength"):
+                raise ChangedAtSource("The object was replaced at the source after it was listed.")
             md5 = _describe(manifest, version, response)
+            self._answer = self._answer or response
+            manifest.checksums = details.checksum_of(self._answer)
+            if version.keeps_key and (key_id := response.get("SSEKMSKeyId")):
+                manifest.encryption = await self._kms_encryption(key_id)
             if staging is not None and "ContentRange" in response:
                 if response["ContentRange"] != f"bytes {part.start}-{part.stop - 1}/{version.size}":
                     raise BadAnswer(f"The source sent the wrong range, {response['ContentRange']}.")

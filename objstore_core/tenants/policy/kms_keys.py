@@ -7,7 +7,8 @@ import re
 CONDITION_KEY = "s3:x-amz-server-side-encryption-aws-kms-key-id"
 
 # Up to the first slash outside a variable: `alias/`, or an ARN with any region and account.
-_PREFIX = re.compile(r"(?:\$\{[^}]*\}|[^/$])*/")
+# MinIO's ARNs are `arn:aws:kms:NAME`.
+_PREFIX = re.compile(r"(?:\$\{[^}]*\}|[^/$])*/|arn:aws:kms:(?=[\w.-]+\Z)")
 
 
 def with_names(patterns: list[str]) -> list[str]:

@@ -93,7 +93,7 @@ class Command(StoreCommand):
             self.stderr.write("MinIO's users and keys come only with --identities.", str)
         if differs(result) and result["is_data_complete"]:
             raise CommandError(
-                "All objects are here, but not every setting or identity could be carried over.",
+                "All objects are here, but not every setting, attribute or identity.",
                 returncode=SETTINGS_DIFFER if options["finish"] else DIFFERS,
             )
         if differs(result):
