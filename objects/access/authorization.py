@@ -26,7 +26,6 @@ from objects.access.request import AccessRequest
 from objects.access.requester import Requester
 from objects.metadata.found import Found, Question
 from objects.store import Store
-from objects.values import wire
 from objects.values.client import Client
 from objects.values.draft import Conditions
 from objstore_core.base import clock
@@ -102,7 +101,9 @@ async def find(
     if found is not None and (asked := found.question).bucket == bucket:
         if not wants_version:
             return found
-        if asked.key == key and asked.version == (version_id and wire.version_id(version_id)):
+        if asked.key == key and (
+            asked.version is None if version_id is None else asked.is_about(version_id)
+        ):
             return found
     if key is not None:
         check_key(key)

@@ -36,7 +36,7 @@ class Question:
     version is wanted.
     """
 
-    __slots__ = ("access_key", "bucket", "key", "version")
+    __slots__ = ("access_key", "alias", "bucket", "key", "version")
 
     def __init__(
         self,
@@ -52,8 +52,17 @@ class Question:
         self.bucket = bucket if bucket is None or "\0" not in bucket else ""
         self.key = key if wants_version and key is not None and "\0" not in key else None
         self.version: UUID | None = None
+        # For an alias, the look-up sets `version`.
+        self.alias: str | None = None
         if version_id is not None and self.key is not None:
-            self.version = wire.version_id(version_id)
+            self.alias = version_id if wire.is_alias(version_id) else None
+            self.version = wire.UNKNOWN_ID if self.alias else wire.version_id(version_id)
+
+    def is_about(self, version_id: str) -> bool:
+        """Whether it names this version in the same way."""
+        if wire.is_alias(version_id):
+            return self.alias == version_id
+        return bool(version_id) and self.version == wire.version_id(version_id)
 
 
 @lru_cache(maxsize=10_000)

@@ -18,6 +18,7 @@ import orjson
 
 from buckets.directory import COPIES
 from buckets.values import BucketView
+from objects.metadata import version_aliases
 from objects.metadata.found import Found, Question, VersionView, locations_of
 from objects.metadata.identities import Remembered
 from objects.metadata.long_lists import LongLists, Texts
@@ -106,6 +107,10 @@ class Lookups:
 
     async def look(self, question: Question) -> Found:
         """What there is, as of now."""
+        if question.alias and question.bucket and question.key:
+            question.version = await version_aliases.resolve(
+                self._lanes, question.bucket, question.key, question.alias
+            )
         if load.is_alone and not self._is_asking_alone:
             # A request with several questions at once batches all but the first.
             self._is_asking_alone = True

@@ -63,7 +63,8 @@ async def presign(
     if version_id is not None:
         if method == "PUT":
             raise InvalidArgument("A PUT cannot name a version.", argument_name="version_id")
-        wire.version_id(version_id)
+        if not wire.is_alias(version_id):
+            wire.version_id(version_id)
         query = {"versionId": version_id}
     if content_type is not None:
         if method != "PUT":

@@ -2,6 +2,7 @@
 
 from __future__ import annotations
 
+import re
 from uuid import UUID
 
 from objstore_core.base.errors import InvalidArgument, NoSuchUpload
@@ -11,7 +12,13 @@ NULL = "null"
 # How the look-up is asked for the null version; no version has this id.
 NULL_ID = UUID(int=0)
 # What stands for 32 zeros, which are well formed and the id of no version either.
-_NOBODYS = UUID(int=1)
+UNKNOWN_ID = UUID(int=1)
+_MINIO_ID = re.compile(r"[0-9a-f]{8}-[0-9a-f]{4}-4[0-9a-f]{3}-[0-9a-f]{4}-[0-9a-f]{12}")
+
+
+def is_alias(text: str) -> bool:
+    """Whether it is a version id of MinIO, which `objects.metadata.version_aliases` resolves."""
+    return _MINIO_ID.fullmatch(text) is not None
 
 
 def version_id(text: str) -> UUID:
@@ -24,7 +31,7 @@ def version_id(text: str) -> UUID:
             "Invalid version id specified", argument_name="versionId", argument_value=text
         )
     found = UUID(hex=text)
-    return _NOBODYS if found == NULL_ID else found
+    return UNKNOWN_ID if found == NULL_ID else found
 
 
 def shown(version: UUID, *, is_null: bool) -> str:

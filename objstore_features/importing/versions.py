@@ -2,7 +2,6 @@
 
 from __future__ import annotations
 
-import hashlib
 import re
 from collections.abc import Iterator
 from contextlib import closing
@@ -15,6 +14,7 @@ from uuid import UUID
 from botocore.exceptions import ClientError
 
 from buckets.values import BucketView
+from objects.metadata import version_aliases
 from objects.store import Store
 from objects.values.lock_state import Lock
 from objects.values.validation import STORED_HEADERS
@@ -72,10 +72,8 @@ class RemoteVersion:
     def identity(self, bucket: BucketView) -> UUID:
         """Its id here: the same in every run, and starting with its time as our own ids do."""
         millisecond = max(0, int(self.modified.timestamp() * 1000))
-        digest = hashlib.sha256(
-            repr((str(bucket.id), self.key, self.version_id, self.etag)).encode()
-        )
-        return UUID(bytes=millisecond.to_bytes(6) + digest.digest()[:10])
+        digest = version_aliases.digest(bucket.id, self.key, self.version_id, self.etag)
+        return UUID(bytes=millisecond.to_bytes(6) + digest)
 
 
 def listing(

@@ -4,12 +4,13 @@ from __future__ import annotations
 
 import asyncio
 from collections.abc import Sequence
-from dataclasses import dataclass
+from dataclasses import dataclass, replace
 from functools import partial
 
 from objects.access import auditing, authorization, mfa
 from objects.access.parameters import Parameters
 from objects.access.requester import Requester
+from objects.metadata import version_aliases
 from objects.metadata.commits import Row
 from objects.metadata.found import Found
 from objects.metadata.outcomes import refusal
@@ -63,6 +64,10 @@ async def delete(
         await mfa.verify(store, who)
     parameters = _parameters(version_id, conditions, bypass_governance)
     found = await authorization.authorize(store, who, "DeleteObject", bucket, key, parameters)
+    if version_id and wire.is_alias(version_id):
+        parameters = await _resolved(store, bucket, key, parameters)
+        found = await authorization.authorize(store, who, "DeleteObject", bucket, key, parameters)
+        return replace(await _commit(store, found, key, parameters), version_id=version_id)
     return await _commit(store, found, key, parameters)
 
 
@@ -92,7 +97,7 @@ async def delete_many(
         if isinstance(parameters, StoreError):
             return parameters
         try:
-            return await _commit(store, found, entry.key, parameters)
+            return await _commit_entry(store, who, found, entry.key, parameters)
         except StoreError as error:
             return error
         except Exception as cause:
@@ -143,6 +148,25 @@ def _authorized(found: Found, who: Requester, entry: Entry) -> Parameters | Stor
     except StoreError as error:
         return error
     return parameters
+
+
+async def _resolved(store: Store, bucket: str, key: str, parameters: Parameters) -> Parameters:
+    """With the version's own id for its alias. Authorize these too, since a Deny may name that."""
+    assert parameters.version_id is not None
+    own = await version_aliases.resolve(store.lanes, bucket, check_key(key), parameters.version_id)
+    return replace(parameters, version_id=own.hex)
+
+
+async def _commit_entry(
+    store: Store, who: Requester, found: Found, key: str, parameters: Parameters
+) -> Deleted:
+    named = parameters.version_id
+    if not (named and wire.is_alias(named)):
+        return await _commit(store, found, key, parameters)
+    assert found.bucket is not None
+    parameters = await _resolved(store, found.bucket.name, key, parameters)
+    authorization.require_operation(found, who, "DeleteObjects", key, parameters)
+    return replace(await _commit(store, found, key, parameters), version_id=named)
 
 
 async def _commit(store: Store, found: Found, key: str, parameters: Parameters) -> Deleted:

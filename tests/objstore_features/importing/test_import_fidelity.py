@@ -1,9 +1,11 @@
 """What applications rely on is the same after an import from real MinIO."""
 
 import base64
+import json
 from contextlib import ExitStack
 
 import pytest
+from botocore.exceptions import ClientError
 
 from buckets import control
 from objstore_core.base.names import random_hex
@@ -157,3 +159,49 @@ def test_a_bucket_keeps_its_creation_date(source):
 
     assert source.imported() == []
     assert control.get(source.bucket).created == created(source.s3)
+
+
+def test_saved_version_ids_keep_working(s3, source):
+    where = source.at('it\'s "100%s" \u00e9\u200b')
+    first, second = (source.s3.put_object(Body=b"same", **where)["VersionId"] for _ in range(2))
+    marker = source.s3.delete_object(**where)["VersionId"]
+    assert source.imported() == []
+    own = [one.id.hex for one in versions(source.bucket)]
+
+    assert [s3.head_object(VersionId=one, **where)["VersionId"] for one in (second, first)] == own[
+        1:
+    ]
+    tags = [{"Key": "a", "Value": "b"}]
+    s3.put_object_tagging(VersionId=first, Tagging={"TagSet": tags}, **where)
+    s3.copy_object(CopySource=where | {"VersionId": first}, **source.at("copy"))
+    assert s3.get_object_tagging(**source.at("copy"))["TagSet"] == tags
+    with pytest.raises(ClientError, match="NoSuchVersion"):
+        s3.get_object(VersionId=first, **source.at("copy"))
+
+    assert s3.delete_object(VersionId=marker, **where)["DeleteMarker"]
+    named = [{"Key": where["Key"], "VersionId": second}]
+    for _ in range(2):
+        assert (
+            s3.delete_objects(Bucket=source.bucket, Delete={"Objects": named})["Deleted"] == named
+        )
+    assert s3.head_object(**where)["VersionId"] == own[2]
+
+
+def test_a_saved_id_does_not_get_around_a_deny_of_the_version(s3, source):
+    saved = {"Key": "k", "VersionId": source.s3.put_object(**source.at("k"))["VersionId"]}
+    source.imported()
+    deny = {
+        "Effect": "Deny",
+        "Principal": "*",
+        "Action": ["s3:GetObjectVersion", "s3:DeleteObjectVersion"],
+        "Resource": f"arn:aws:s3:::{source.bucket}/*",
+        "Condition": {"StringEquals": {"s3:VersionId": versions(source.bucket).get().id.hex}},
+    }
+    policy = json.dumps({"Version": "2012-10-17", "Statement": [deny]})
+    s3.put_bucket_policy(Bucket=source.bucket, Policy=policy)
+
+    for call in (s3.get_object, s3.delete_object):
+        with pytest.raises(ClientError, match="AccessDenied"):
+            call(Bucket=source.bucket, **saved)
+    [refused] = s3.delete_objects(Bucket=source.bucket, Delete={"Objects": [saved]})["Errors"]
+    assert refused["Code"] == "AccessDenied"
