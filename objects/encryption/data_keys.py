@@ -13,6 +13,7 @@ from buckets.configuration.encryption import SSE_KMS, SSE_S3, BucketEncryption
 from buckets.values import BucketView
 from objects.store import Store
 from objects.values.envelope import SSE_C, EncryptionRequest, Envelope
+from objstore_core.base.config import config
 from objstore_core.base.errors import (
     AccessDenied,
     InvalidArgument,
@@ -44,6 +45,9 @@ def with_defaults(
 ) -> EncryptionRequest | None:
     """What was asked for, or else the bucket's default, or else the store's."""
     default = bucket.configuration.get(BucketEncryption)
+    lacks_key = asked is not None and asked.mode == SSE_KMS and asked.key_id is None
+    if asked and lacks_key and (default is None or default.algorithm != SSE_KMS):
+        return replace(asked, key_id=config().kms.implied_key or None)
     if default is None or default.algorithm is None:
         return asked or (_STORE_DEFAULT if always else None)
     is_kms = default.algorithm == SSE_KMS

@@ -8,6 +8,7 @@ from pathlib import Path
 
 from objstore_core.base.complaint import Complaint
 from objstore_core.base.settings.sources import RawValue, is_service_link
+from objstore_core.kms.names import KEY_NAME
 from objstore_features.minio_config import brokers, identity, webhooks
 
 _MAX_FILE_BYTES = 1 << 20
@@ -24,7 +25,9 @@ _SETTINGS = {
 # The older names count only without the newer ones.
 _USER = ("MINIO_ROOT_USER", "MINIO_ACCESS_KEY")
 _PASSWORD = ("MINIO_ROOT_PASSWORD", "MINIO_SECRET_KEY")
+_KMS_KEY = ("MINIO_KMS_SECRET_KEY", "MINIO_KMS_SECRET_KEY_FILE")
 _READ = {
+    *_KMS_KEY,
     *_SETTINGS,
     *(f"{name}{suffix}" for name in (*_USER, *_PASSWORD) for suffix in ("", "_FILE")),
     *("MINIO_CONFIG_ENV_FILE", "MINIO_VOLUMES", "MINIO_OPTS", "MINIO_BROWSER"),
@@ -65,6 +68,8 @@ def is_off(value: str | None) -> bool:
 def settings(variables: Mapping[str, str]) -> dict[str, RawValue]:
     """The settings that the variables stand for. Refuses those that protect something."""
     for name, value in variables.items():
+        if name in _KMS_KEY:
+            continue
         for start, advice in _PROTECTIVE.items():
             if name.startswith(start) and not (is_off(value) or identity.is_accepted(name)):
                 raise Complaint(f"{name} is not supported. Remove it, and {advice}.")
@@ -88,6 +93,14 @@ def settings(variables: Mapping[str, str]) -> dict[str, RawValue]:
         found |= dict.fromkeys(("OBJSTORE_ROOT_SECRET_KEY", "OBJSTORE_ADMIN_PASSWORD"), password)
     elif user or password:
         raise Complaint("Set both MINIO_ROOT_USER and MINIO_ROOT_PASSWORD.")
+    if key := _credential(variables, _KMS_KEY[:1]):
+        name, _, secret = key.text.partition(":")
+        if not (KEY_NAME.fullmatch(name) and re.fullmatch(r"[+/A-Za-z0-9]{43}=", secret)):
+            raise Complaint(
+                "MINIO_KMS_SECRET_KEY must be NAME:KEY. The name has up to 64 letters, digits,"
+                " dots, hyphens and underscores, and the key is 32 bytes in Base64."
+            )
+        found["OBJSTORE_KMS_IMPLIED_KEY"] = RawValue(name, _KMS_KEY[0])
     if identity.sources(variables):
         found["OBJSTORE_MINIO_IDENTITY"] = RawValue("true", "MINIO_IDENTITY_*")
     return found
@@ -100,7 +113,7 @@ def ignored(variables: Mapping[str, str]) -> list[str]:
     )
 
 
-def _credential(variables: Mapping[str, str], names: tuple[str, str]) -> RawValue | None:
+def _credential(variables: Mapping[str, str], names: tuple[str, ...]) -> RawValue | None:
     for name in names:
         if file := variables.get(f"{name}_FILE"):
             # A bare name may be that of a Docker secret.

@@ -105,6 +105,9 @@ class Provisioning:
         if holds.refuses_requests():
             return
         self._warn(compression.apply_setting(actor=ACTOR))
+        if current.kms.implied_key:
+            implied_key = import_module("objstore_site.preparation.implied_key")
+            self._warn(implied_key.create(current.kms.implied_key, ACTOR))
         if current.cluster.default_buckets:
             default_buckets = import_module("objstore_site.declarations.default_buckets")
             self._warn(default_buckets.create_missing(current))

@@ -60,6 +60,19 @@ def test_a_variable_that_protects_something_is_not_passed_over(name):
         variables.settings({name: "on"})
 
 
+def test_minios_kms_key_gives_its_name_and_never_shows_its_secret(tmp_path):
+    secret = "A" * 43 + "="
+    (tmp_path / "key").write_text(f"my-key:{secret}\n")
+    for suffix, value in (("", f"my-key:{secret}"), ("_FILE", str(tmp_path / "key"))):
+        given = {f"MINIO_KMS_SECRET_KEY{suffix}": value}
+        assert variables.settings(given)["OBJSTORE_KMS_IMPLIED_KEY"].text == "my-key"
+        assert variables.ignored(given) == []
+    for value in (secret, f"my key:{secret}", f"my-key:{secret[9:]}"):
+        with pytest.raises(Complaint, match="NAME:KEY") as refusal:
+            variables.settings({"MINIO_KMS_SECRET_KEY": value})
+        assert "AAAA" not in str(refusal.value)
+
+
 def test_only_enabled_webhooks_become_targets():
     given = {
         "MINIO_NOTIFY_WEBHOOK_ENABLE": "on",

@@ -8,11 +8,13 @@ import pytest
 from botocore.exceptions import ClientError
 
 from buckets import control
+from objstore_core.base.config import override
 from objstore_core.base.names import random_hex
 from objstore_core.kms import control as kms
 from objstore_core.tenants import accounts
 from objstore_features.importing import starting
 from objstore_features.replication.models import ImportedVersion
+from objstore_site.preparation import implied_key
 from tests.support.accounts import client_for
 from tests.support.front import error, serving, to_server
 from tests.support.in_process.replicating import add_remote, shrink_pieces, versions
@@ -205,3 +207,11 @@ def test_a_saved_id_does_not_get_around_a_deny_of_the_version(s3, source):
             call(Bucket=source.bucket, **saved)
     [refused] = s3.delete_objects(Bucket=source.bucket, Delete={"Objects": [saved]})["Errors"]
     assert refused["Code"] == "AccessDenied"
+
+
+def test_the_implied_key_serves_requests_that_name_none(s3, bucket):
+    name = f"implied-{random_hex(8)}"
+    assert [len(implied_key.create(name, "test")) for _ in range(2)] == [1, 0]
+    with override(kms={"implied_key": name}):
+        written = s3.put_object(Bucket=bucket, Key="k", ServerSideEncryption="aws:kms")
+    assert written["SSEKMSKeyId"] == name
