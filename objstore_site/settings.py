@@ -124,6 +124,7 @@ AUTH_PASSWORD_VALIDATORS = [
 AUTHENTICATION_BACKENDS = [
     "axes.backends.AxesStandaloneBackend",
     "django.contrib.auth.backends.ModelBackend",
+    "objstore_site.console.key_backend.KeyBackend",
     "objstore_site.console.directory_backend.DirectoryBackend",
 ]
 

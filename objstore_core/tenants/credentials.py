@@ -17,7 +17,7 @@ from objstore_core.base import clock
 from objstore_core.base.config import config
 from objstore_core.base.errors import EntityAlreadyExists, NoSuchEntity, ValidationError
 from objstore_core.django_helpers.sealed_columns import sealed_column
-from objstore_core.tenants import audit
+from objstore_core.tenants import audit, key_logins
 from objstore_core.tenants.iam.models import IamSession, ServiceAccount
 from objstore_core.tenants.keyring import keyring
 from objstore_core.tenants.models import AccessKey, AccountUser, Audit, KeyUse
@@ -68,6 +68,7 @@ def add_key(
         raise EntityAlreadyExists(f"There is already an access key {key_id}.") from None
     # A session issued while an earlier key of this id was being deleted must not come back.
     IamSession.objects.filter(source_key_id=key_id).delete()
+    key_logins.end_sessions(user, key_id)
     # An earlier release leaves these rows behind when it deletes a key.
     KeyUse.objects.filter(key_id=key_id).delete()
     ServiceAccount.objects.filter(key_id=key_id).delete()
@@ -115,6 +116,7 @@ def ensure(
             key.secret = _sealed(secret, key.id)
             key.save(update_fields=["secret"])
             IamSession.objects.filter(source_key=key).delete()
+            key_logins.end_sessions(user, key.id)
             audit.record(actor, "key.replace_secret", key.id, tenant_id=user.tenant_id)
     return Issued(
         access_key=key.id,

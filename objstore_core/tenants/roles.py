@@ -11,7 +11,8 @@ from django.db.models import QuerySet
 
 from objstore_core.base.config import config
 from objstore_core.base.errors import AccessDenied, AccountProblem, NoSuchEntity
-from objstore_core.tenants import accounts
+from objstore_core.tenants import accounts, key_logins
+from objstore_core.tenants.minio import console
 from objstore_core.tenants.models import (
     AccessKey,
     AccountUser,
@@ -56,6 +57,11 @@ class Identity:
             return cls(login, Role.OPERATOR, account.user if account else None)
         if account is None:
             raise AccessDenied("This log-in is not linked to a tenant's user.")
+        if key_logins.is_key_login(account):
+            role = console.role_of(account.user) if key_logins.key_of(account) else None
+            if role is None:
+                raise AccessDenied("The user's access key or policies do not allow a log-in.")
+            return cls(login, role, account.user)
         return cls(login, account.role, account.user)
 
     @property

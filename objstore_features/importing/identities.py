@@ -11,17 +11,18 @@ from collections.abc import Callable, Iterable, Iterator, Sequence
 from dataclasses import astuple
 from functools import partial
 
+from django.contrib.auth.models import User as Login
 from django.db import transaction
 
 from objstore_core.base import clock
 from objstore_core.base.errors import EntityAlreadyExists, NoSuchEntity, StoreError
-from objstore_core.tenants import credentials
+from objstore_core.tenants import credentials, key_logins
 from objstore_core.tenants.iam import entities, limits
 from objstore_core.tenants.iam import policies as iam_policies
 from objstore_core.tenants.iam.actors import Actor, lock_tenant
 from objstore_core.tenants.iam.built_in import MINIO_BUILT_IN
 from objstore_core.tenants.iam.models import IamGroup, ManagedPolicy, iam_arn
-from objstore_core.tenants.minio import groups, names, policies, service_accounts, users
+from objstore_core.tenants.minio import console, groups, names, policies, service_accounts, users
 from objstore_core.tenants.minio.translation import translate
 from objstore_core.tenants.models import AccessKey, AccountUser
 from objstore_features.identity import accounts as external_accounts
@@ -33,6 +34,7 @@ from objstore_features.importing.iam_export import Export, Group, ServiceAccount
 from objstore_features.importing.identity_records import (
     ACCOUNT,
     GROUP,
+    LOGIN,
     MAPPING,
     POLICY,
     USER,
@@ -93,6 +95,8 @@ class IdentityImporter:
             yield
         for name, user in export.users.items():
             self._user(name, user, memberships.get(name, []))
+            if name in self._carried[USER]:
+                self._login(name, memberships.get(name, []))
             yield
         yield from self._mappings()
         for name, account in accounts.items():
@@ -170,6 +174,22 @@ class IdentityImporter:
             self._add(
                 IDENTITY, USER, name, f"It is disabled and has no rights, for lack of {lost}."
             )
+
+    @transaction.atomic
+    def _login(self, name: str, member_of: list[str]) -> None:
+        """Let the user log in to the dashboard, unless it has an account already."""
+        self._lock()
+        user = names.lookup(self._actor, AccountUser, name)
+        has_access = all(self._export.groups[one].is_enabled for one in member_of)
+        if user and has_access and console.role_of(user) is None:
+            self._add(NOTE, LOGIN, name, "It is refused while a Deny covers service accounts.")
+        if self._records.is_owned(LOGIN, name) or (user and user.console_accounts.exists()):
+            return
+        if Login.objects.filter(username=name).exists():
+            self._add(IDENTITY, LOGIN, name, key_logins.NAME_IS_TAKEN)
+        elif user and not self._is_dry:
+            key_logins.create(user, self._actor.name)
+            self._records.save(LOGIN, name, None)
 
     def _mappings(self) -> Iterator[None]:
         """Those with a Deny come first. Anybody may be in such a group, so all depend on them."""
@@ -363,6 +383,8 @@ class IdentityImporter:
                     if self._records.is_owned(kind, name):
                         remove(self._actor, name)
                     self._records.forget(kind, name)
+                    if kind == USER and name in self._records.names(LOGIN):
+                        self._records.forget(LOGIN, name)
             except StoreError as error:
                 reason = f"The source no longer has it, but it was kept. {reason_of(error)}"
                 self._add(IDENTITY, kind, name, reason)

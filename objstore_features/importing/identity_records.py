@@ -16,7 +16,14 @@ from objstore_features.replication.models import ImportedIdentity, Remote
 
 POLICY, GROUP, USER, ACCOUNT = "policy", "group", "user", "service account"
 MAPPING = "LDAP mapping"
-_MODELS: dict[str, Any] = {POLICY: ManagedPolicy, GROUP: IamGroup, USER: AccountUser}
+# Recorded with its user's id, so that a log-in which was deleted here is not created again.
+LOGIN = "console log-in"
+_MODELS: dict[str, Any] = {
+    POLICY: ManagedPolicy,
+    GROUP: IamGroup,
+    USER: AccountUser,
+    LOGIN: AccountUser,
+}
 
 
 class Records:

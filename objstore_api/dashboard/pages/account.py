@@ -22,7 +22,7 @@ from objstore_api.dashboard.pages.login import code_field
 from objstore_api.dashboard.router import page
 from objstore_api.dashboard.views import PageView, errors_into
 from objstore_core.base.errors import AccessDenied, InvalidArgument
-from objstore_core.tenants import second_factor
+from objstore_core.tenants import key_logins, second_factor
 from objstore_core.tenants.iam import external
 from objstore_core.tenants.models import AccountUser, Role, SecondFactor
 
@@ -89,11 +89,21 @@ class _OwnLoginView(PageView):
 
 @page("account/", "account")
 class AccountView(_OwnLoginView):
+    @property
+    def is_key_login(self) -> bool:
+        return hasattr(self.login, "account") and key_logins.is_key_login(self.login.account)
+
     def get(self, request: HttpRequest, form: PasswordForm | None = None) -> HttpResponse:
         context = {"title": "Account", "form": form or PasswordForm(), "device": self.device}
-        return self.render("dashboard/account/account.html", context)
+        return self.render(
+            "dashboard/account/account.html", {**context, "is_key_login": self.is_key_login}
+        )
 
     def post(self, request: HttpRequest) -> HttpResponse:
+        if self.is_key_login:
+            raise AccessDenied(
+                "Your password is your secret key. Change it with `mc admin user add`."
+            )
         form = PasswordForm(request.POST)
         if form.is_valid():
             with errors_into(form):

@@ -14,7 +14,7 @@ from objstore_core.base.errors import (
     EntityAlreadyExists,
     ValidationError,
 )
-from objstore_core.tenants import audit
+from objstore_core.tenants import audit, key_logins
 from objstore_core.tenants.administration import denials
 from objstore_core.tenants.iam import external, linked_logins
 from objstore_core.tenants.models import ConsoleAccount, Role
@@ -80,6 +80,11 @@ def update(
     external.require_local(account.user)
     if password is not None or oidc_subject not in (None, "", account.oidc_subject):
         denials.require_new_credential(by, account.user, "UpdateLoginProfile")
+    if password is None and role not in (None, account.role) and key_logins.is_key_login(account):
+        raise ValidationError(
+            "This account's role follows its user's policies. To set one, also set a password.",
+            field="role",
+        )
     login = account.login
     if password is not None:
         if login.is_staff or login.is_superuser:

@@ -14,6 +14,7 @@ from objstore_core.base.errors import (
     MalformedPolicyDocument,
     NoSuchEntity,
 )
+from objstore_core.tenants import key_logins
 from objstore_core.tenants.iam import external, limits, principals
 from objstore_core.tenants.iam.actors import Actor, change
 from objstore_core.tenants.iam.models import IamGroup, IamRole, ManagedPolicy, OidcProvider, iam_arn
@@ -173,6 +174,8 @@ def delete(actor: Actor, model: type[Entity], name: str, *, force: bool = False)
         touch(members(entity))
     if isinstance(entity, Principal):
         principals.forget(entity)
+    if isinstance(entity, AccountUser):
+        key_logins.of_user(entity).delete()
     actor.record("delete", entity)
     entity.delete()
 
@@ -214,7 +217,7 @@ def _dependents(holder: Holder) -> list[str]:
         found["access keys"] = holder.keys.exists()
         found["API tokens"] = holder.tokens.filter(revoked=False).exists()
         found["SSH keys"] = holder.ssh_keys.filter(revoked=False).exists()
-        found["console accounts"] = holder.console_accounts.exists()
+        found["console accounts"] = key_logins.other_accounts(holder).exists()
     return [what for what, exists in found.items() if exists]
 
 

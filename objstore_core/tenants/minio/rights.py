@@ -10,7 +10,7 @@ from __future__ import annotations
 from dataclasses import replace
 
 from objstore_core.base.errors import AccessDenied
-from objstore_core.tenants.iam.actors import Actor
+from objstore_core.tenants.iam.actors import Actor, context_of
 from objstore_core.tenants.minio import actions
 from objstore_core.tenants.policy.patterns import Context
 from objstore_core.tenants.policy.statements import Policy, Statement
@@ -51,6 +51,12 @@ def require(actor: Actor, name: str) -> None:
     """Raise unless the actor has the action `admin:NAME`, for which IAM has no equivalent."""
     if actor.caller is not None and not for_reading(actor, name).is_administrator:
         raise AccessDenied(f"{actor.caller.arn} is not authorized to perform admin:{name}.")
+
+
+def always_grants(policy: Policy, action: str) -> bool:
+    """Whether an Allow without conditions names the `admin:` action."""
+    unconditional = [one for one in policy.statements_for(action) if not one.conditions]
+    return _grants(Policy(unconditional), action, context_of({}))
 
 
 def _grants(policy: Policy, action: str, context: Context) -> bool:

@@ -12,7 +12,7 @@ from django.db.models import Q
 
 from objstore_core.base import clock
 from objstore_core.base.errors import AccessDenied, DeleteConflict, InvalidArgument
-from objstore_core.tenants import credentials
+from objstore_core.tenants import credentials, key_logins
 from objstore_core.tenants.iam import entities, external
 from objstore_core.tenants.iam.actors import Actor, change
 from objstore_core.tenants.minio import names, rights
@@ -68,7 +68,7 @@ def remove(actor: Actor, name: str) -> None:
     actor = rights.for_change(actor, "DeleteUser")
     user = names.find(actor, AccountUser, name, "DeleteUser")
     _refuse_own(actor, user)
-    if user.tokens.filter(revoked=False).exists() or user.console_accounts.exists():
+    if user.tokens.filter(revoked=False).exists() or key_logins.other_accounts(user).exists():
         raise DeleteConflict("Remove the user's API tokens and console accounts first.")
     entities.delete(actor, AccountUser, name, force=True)
 

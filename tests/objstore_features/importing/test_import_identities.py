@@ -5,13 +5,16 @@ import json
 from types import SimpleNamespace
 
 import pytest
+from django.contrib.auth.models import User
+from django.test import Client
 
-from objstore_core.base.errors import InvalidArgument, InvalidRequest
+from objstore_core.base.errors import AccessDenied, InvalidArgument, InvalidRequest
 from objstore_core.base.names import random_hex
 from objstore_core.tenants import credentials
 from objstore_core.tenants.iam.actors import Actor
 from objstore_core.tenants.minio import groups, policies, users
-from objstore_core.tenants.models import AccessKey, AccountUser, Audit
+from objstore_core.tenants.models import AccessKey, AccountUser, Audit, ConsoleAccount
+from objstore_core.tenants.roles import Identity
 from objstore_features.importing import iam_export, identity_sources
 from objstore_features.namespace import importing, membership
 from objstore_features.replication.models import Import, ImportedIdentity, Remote
@@ -185,3 +188,63 @@ def test_another_cell_than_the_directory_refuses_identities(monkeypatch):
     monkeypatch.setattr(membership, "load", lambda: here)
     with pytest.raises(InvalidRequest, match="directory cell east"):
         importing.start("old", [], None, "test", identities=True)
+
+
+def logged_in(name, password=SECRET):
+    client = Client()
+    client.post("/ui/login/", {"username": name, "password": password})
+    return client
+
+
+def is_in(client):
+    return client.get("/ui/account/").status_code == 200
+
+
+def test_a_log_in_follows_the_users_key(source):
+    source.bring()
+    first = logged_in(source.app)
+    assert is_in(first)
+    assert not is_in(logged_in(source.account))
+    own = {"password": SECRET, "new": "a long passphrase", "again": "a long passphrase"}
+    assert first.post("/ui/account/", own).status_code == 403
+
+    users.put(source.actor, source.app, "another-secret")
+    old, new = logged_in(source.app), logged_in(source.app, "another-secret")
+    assert [is_in(one) for one in (first, old, new)] == [False, False, True]
+    credentials.disable(source.app)
+    assert not is_in(new)
+
+    users.remove(source.actor, source.app)
+    assert not User.objects.filter(username=source.app).exists()
+
+
+def test_the_role_of_a_log_in_follows_the_users_policies(source):
+    def role_with(*statements):
+        source.files["policies"]["all"] = {"Version": "2012-10-17", "Statement": statements}
+        assert source.bring() == ""
+        return Identity.of_login(User.objects.get(username=source.app)).role
+
+    admin = {"Effect": "Allow", "Action": ["admin:*"]}
+    outside = {"NotIpAddress": {"aws:SourceIp": ["192.0.2.0/24"]}}
+    assert role_with(admin) == "tenant_admin"
+    assert role_with(admin | {"Action": ["admin:ListUsers"]}) == "tenant_user"
+    assert role_with(admin | {"Condition": outside}) == "tenant_user"
+    assert role_with(admin, {"Effect": "Deny", "Action": ["admin:DeleteUser"]}) == "tenant_user"
+    with pytest.raises(AccessDenied):
+        role_with(admin, {"Effect": "Deny", "Action": ["admin:CreateServiceAccount"]})
+
+
+def test_a_secret_opens_no_role_that_was_granted_here(source):
+    source.bring()
+    session = logged_in(source.app)
+    ConsoleAccount.objects.filter(login__username=source.app).update(role="operator")
+    assert (is_in(session), is_in(logged_in(source.app))) == (False, False)
+
+
+def test_a_log_in_is_neither_taken_over_nor_brought_back(source):
+    logins = User.objects.filter(username=User.objects.create_user(source.app).username)
+    assert "log-in of this name exists" in source.bring()
+    assert not is_in(logged_in(source.app))
+    for is_created in (True, False):
+        logins.delete()
+        assert (source.bring(), logins.exists()) == ("", is_created)
