@@ -21,15 +21,16 @@ from storage_nodes.journal.rebuild.directories import Directory, FoundShard
 from storage_nodes.journal.rebuild.report import Report
 
 _MAX_NAMED = 20
-# A job may still have moved data at the start of the hold. A write that was deleted must stay,
-# because the version that it replaced would come back.
+# A job may still have moved data at the start of the hold. A write stays if a delete of its key
+# followed, because a version that it had replaced or hidden could come back.
 _WRITES = """
 CREATE TEMP TABLE late_write ON COMMIT DROP AS
 SELECT ctid AS place, payload ->> 'key' AS key, payload #> '{body,extents}' AS extents FROM event e
  WHERE kind IN ('put', 'complete', 'part') AND (payload ->> 'at')::timestamptz >= %s
    AND id > (SELECT coalesce(max(id), 0) FROM event WHERE kind IN ('rewrite', 'move'))
-   AND NOT EXISTS (SELECT FROM event d WHERE d.kind = 'delete'
-                      AND d.payload #>> '{body,id}' = e.payload #>> '{body,id}')
+   AND NOT EXISTS (SELECT FROM event d WHERE d.kind = 'delete' AND d.seq > e.seq
+                      AND d.payload -> 'bucket' = e.payload -> 'bucket'
+                      AND d.payload -> 'key' = e.payload -> 'key')
 """
 _SEGMENTS = "SELECT DISTINCT (one ->> 0)::uuid FROM late_write, jsonb_array_elements(extents) one"
 

@@ -78,6 +78,8 @@ class ReplicationForm(SettingsForm):
             names.insert(0, self.cleaned_data["bucket"])
         paths = {name: f"buckets/{name}/versioning" for name in names}
         current = {name: view.api.get(path) for name, path in paths.items()}
+        if not (current[view.bucket]["enabled"] or view.may("s3:PutBucketVersioning")):
+            raise refusal
         for name, found in current.items():
             if not found["enabled"]:
                 limits = {key: found[key] for key in ("max_versions", "retention_days")}
