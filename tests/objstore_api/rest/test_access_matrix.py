@@ -106,6 +106,7 @@ def values(api, versioned):
         "retain_until": "2140-01-01T00:00:00Z",
         "node": "node-1",
         "cell": "west",
+        "code": "no-redundancy",
         "name": "name",
         "prefix": "private/",
         "dest_prefix": "moved/",
