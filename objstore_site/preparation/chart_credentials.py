@@ -70,6 +70,13 @@ def _apply_password(current: Config, applied: dict[str, str]) -> list[str]:
         return [f"The admin's password was not applied, because there is no log-in {name}."]
     if user.check_password(given):
         return []
+    changes = Audit.objects.filter(action="console_account.password", subject=name)
+    if former is None and not changes.exists():
+        raise CommandError(
+            f"The password of {name} is not the given one, and the earlier chart did not record"
+            " which of them is newer. Upgrade once without OBJSTORE_ADMIN_PASSWORD, which keeps the"
+            " present password. A value that you give afterwards replaces it."
+        )
     if former in (None, applied["fingerprint"]):
         return [f"The password of {name} is not the given one. Change the value to apply it."]
     user.set_password(given)

@@ -15,7 +15,7 @@ from objstore_core.base import clock
 from objstore_core.base import config as configuration
 from objstore_core.django_helpers import statements
 from objstore_core.jobs.partitions import BY_DAY
-from objstore_core.tenants import accounts, credentials, tokens
+from objstore_core.tenants import accounts, credentials, second_factor, tokens
 from objstore_core.tenants.models import AccessKey
 from objstore_site.home import credentials as told
 from objstore_site.home import membership
@@ -369,6 +369,7 @@ def test_a_chart_upgrade_brings_back_nothing_that_an_operator_replaced(hook, ins
     successor = credentials.rotate("first", now=clock.now()).access_key
     credentials.delete("first")
     User.objects.update(password="chosen")
+    second_factor.audit_login("admin", "console_account.password", User.objects.get())
 
     assert hook("upgrade", "first") == [successor]
     assert hook("upgrade", "second") == ["second"]
@@ -384,6 +385,17 @@ def test_the_first_chart_upgrade_brings_back_no_key_that_was_given_later_and_del
 
     assert hook("upgrade", leaked) == hook("upgrade", leaked) == [successor]
     assert hook("upgrade", "second") == ["second"]
+
+
+def test_the_first_chart_upgrade_fails_instead_of_ignoring_a_new_password(hook):
+    hook(None, "first")
+
+    with pytest.raises(CommandError, match="Upgrade once without"):
+        hook("upgrade", "first", password="other-password")
+    hook("upgrade", "first", password="")
+    hook("upgrade", "first", password="other-password")
+
+    assert User.objects.get().check_password("other-password")
 
 
 def test_a_chart_upgrade_refuses_a_new_secret_for_a_rotated_key(hook):
