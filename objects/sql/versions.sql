@@ -181,6 +181,9 @@ BEGIN
     IF versioning <> 'Enabled' AND conditions IS NULL THEN
         PERFORM mirror_cover_unseen(the_bucket, the_key, NULL, moment);
     END IF;
+    IF versioning = '' AND old.id IS NULL AND conditions IS NULL THEN
+        PERFORM record_missed_delete(the_bucket, the_key, NULL);
+    END IF;
     -- A condition upon nothing deletes nothing: no marker is made either.
     IF versioning = '' OR old.id IS NULL AND conditions IS NOT NULL THEN
         RETURN remove_version(old, moment);
@@ -240,6 +243,9 @@ BEGIN
     -- A replicated delete, which has an `identity`, means only the version that it found.
     IF (old.id IS NULL OR the_id IS NULL) AND conditions IS NULL AND NOT body ? 'identity' THEN
         PERFORM mirror_cover_unseen(the_bucket, the_key, the_id, moment);
+        IF old.id IS NULL THEN
+            PERFORM record_missed_delete(the_bucket, the_key, the_id);
+        END IF;
     END IF;
     IF old.lock_mode = 'GOVERNANCE' THEN
         PERFORM set_config('objstore.bypass_governance', 'on', true);

@@ -2257,6 +2257,9 @@ BEGIN
     IF versioning <> 'Enabled' AND conditions IS NULL THEN
         PERFORM mirror_cover_unseen(the_bucket, the_key, NULL, moment);
     END IF;
+    IF versioning = '' AND old.id IS NULL AND conditions IS NULL THEN
+        PERFORM record_missed_delete(the_bucket, the_key, NULL);
+    END IF;
     -- A condition upon nothing deletes nothing: no marker is made either.
     IF versioning = '' OR old.id IS NULL AND conditions IS NOT NULL THEN
         RETURN remove_version(old, moment);
@@ -2316,6 +2319,9 @@ BEGIN
     -- A replicated delete, which has an `identity`, means only the version that it found.
     IF (old.id IS NULL OR the_id IS NULL) AND conditions IS NULL AND NOT body ? 'identity' THEN
         PERFORM mirror_cover_unseen(the_bucket, the_key, the_id, moment);
+        IF old.id IS NULL THEN
+            PERFORM record_missed_delete(the_bucket, the_key, the_id);
+        END IF;
     END IF;
     IF old.lock_mode = 'GOVERNANCE' THEN
         PERFORM set_config('objstore.bypass_governance', 'on', true);
@@ -3926,6 +3932,9 @@ BEGIN
     IF versioning <> 'Enabled' AND conditions IS NULL THEN
         PERFORM mirror_cover_unseen(the_bucket, the_key, NULL, moment);
     END IF;
+    IF versioning = '' AND old.id IS NULL AND conditions IS NULL THEN
+        PERFORM record_missed_delete(the_bucket, the_key, NULL);
+    END IF;
     -- A condition upon nothing deletes nothing: no marker is made either.
     IF versioning = '' OR old.id IS NULL AND conditions IS NOT NULL THEN
         RETURN remove_version(old, moment);
@@ -3985,6 +3994,9 @@ BEGIN
     -- A replicated delete, which has an `identity`, means only the version that it found.
     IF (old.id IS NULL OR the_id IS NULL) AND conditions IS NULL AND NOT body ? 'identity' THEN
         PERFORM mirror_cover_unseen(the_bucket, the_key, the_id, moment);
+        IF old.id IS NULL THEN
+            PERFORM record_missed_delete(the_bucket, the_key, the_id);
+        END IF;
     END IF;
     IF old.lock_mode = 'GOVERNANCE' THEN
         PERFORM set_config('objstore.bypass_governance', 'on', true);
@@ -5224,6 +5236,16 @@ CREATE TRIGGER ledger_delete AFTER DELETE ON extent REFERENCING OLD TABLE AS rem
 CREATE TRIGGER ledger_update AFTER UPDATE ON extent
     REFERENCING OLD TABLE AS removed NEW TABLE AS added
     FOR EACH STATEMENT EXECUTE FUNCTION ledger_extents();
+
+-- migration objects.0016_missed_delete
+CREATE TABLE missed_delete (
+    id uuid PRIMARY KEY,
+    bucket_id uuid NOT NULL,
+    key text COLLATE "C" NOT NULL,
+    version_id uuid,
+    seq bigint NOT NULL,
+    created timestamptz NOT NULL
+);
 
 -- migration objstore_audit.0001_initial
 CREATE TABLE "audit_trail" ("id" uuid NOT NULL PRIMARY KEY, "source_id" uuid NOT NULL, "name" text NOT NULL, "tenant_id" uuid NOT NULL, "account_id" text NOT NULL, "canonical_id" text NOT NULL, "document" jsonb NOT NULL, "backlog" bigint DEFAULT 0 NOT NULL, "last_error" text DEFAULT '' NOT NULL);

@@ -158,6 +158,7 @@ TABLES = (
     Table("replication_resync"),
     Table("replication_tombstone"),
     Table("object_rename"),
+    Table("missed_delete", "audit"),
     Table(
         "segment", "segment", ignore=("lease_until", "changed", "sealed_at", "is_incompressible")
     ),

@@ -37,6 +37,9 @@ DELETE FROM temp_url_key t
  WHERE t.access_key_id IS NOT NULL AND NOT EXISTS (SELECT FROM access_key k WHERE k.id = t.access_key_id)
     OR t.bucket_id IS NOT NULL AND NOT EXISTS (SELECT FROM bucket b WHERE b.id = t.bucket_id);
 
+-- A delete in one history says nothing about the versions of the other.
+DELETE FROM missed_delete;
+
 DELETE FROM usage_delta;
 DELETE FROM quota_bound;
 DELETE FROM usage;

@@ -7,6 +7,7 @@ import time
 from collections.abc import Callable, Iterator, Sequence
 from contextlib import ExitStack, closing
 from dataclasses import dataclass, field
+from uuid import UUID
 
 from objstore_core.base.config import config
 from objstore_core.base.db import conninfo
@@ -33,6 +34,7 @@ _LOCK = "SELECT pg_try_advisory_lock(hashtext('metadata_check'))"
 _ANNOUNCE = "SELECT pg_advisory_lock_shared(hashtext('metadata_check_wanted'))"
 _IS_WANTED = "SELECT NOT pg_try_advisory_xact_lock(hashtext('metadata_check_wanted'))"
 _SNAPSHOT_NUMBER = "SELECT snapshot FROM journal_state WHERE snapshot IS NOT NULL"
+_MISSED_DELETES = "SELECT id FROM missed_delete WHERE id > %s ORDER BY id LIMIT 100"
 _COMPARED = """
 INSERT INTO metadata_check (compared) VALUES (%s)
     ON CONFLICT (single) DO UPDATE SET compared = excluded.compared
@@ -103,11 +105,25 @@ def check(
             derived.correct_slots(writer)
             derived.correct_sequences(writer, snapshot.sequences)
             writer.execute("DELETE FROM ended_session WHERE expires_at < trusted_time(now())")
+            outcome.repairs += _repeat_missed_deletes(snapshot.view, writer, pace)
             writer.execute(_PASSED, {"took_s": time.monotonic() - began})
             if outcome.journal_problem and outcome.has_snapshot:
                 renew_journal(writer)
             report_repairs(writer, outcome.repairs)
         return outcome
+
+
+def _repeat_missed_deletes(view: Connection, writer: Connection, pace: Pace) -> list[str]:
+    after, removed = UUID(int=0), 0
+    while ids := [one for (one,) in view.execute(_MISSED_DELETES, [after])]:
+        [(count,)] = writer.execute("SELECT repeat_missed_deletes(%s)", [ids])
+        after, removed = ids[-1], removed + count
+        pace()
+    return (
+        [f"Versions that damage had hidden from their deletes were removed: {removed}."]
+        if removed
+        else []
+    )
 
 
 def is_check_waiting(connection: Connection) -> bool:

@@ -279,7 +279,8 @@ def _set_sequences(connection: Connection, history: History) -> None:
     """Above everything that was ever seen, with room for what was not."""
     about = history.about
     tops = {
-        "version_seq": "SELECT max(seq) FROM event WHERE payload ->> 'key' IS NOT NULL",
+        "version_seq": "SELECT greatest(max(seq), (SELECT max(seq) FROM missed_delete))"
+        " FROM event WHERE payload ->> 'key' IS NOT NULL",
         "revision_seq": "SELECT max(coalesce(seq, (payload #>> '{body,row,revision}')::bigint))"
         " FROM event WHERE payload -> 'body' ? 'table'",
         "change_id_seq": "SELECT max(id) FROM event",

@@ -87,6 +87,24 @@ def test_a_snapshot_of_a_damaged_database_is_not_published(source, space, is_new
     assert statements.one("SELECT count(*) FROM job WHERE family = 'scrub_metadata'") == 1
 
 
+@pytest.mark.parametrize("versioning", ["", "Enabled"])
+def test_a_delete_that_damage_made_miss_is_repeated_after_the_repair(source, versioning):
+    space = source.bucket(versioning)
+    source.do(space, "put", "hidden", b"data")
+    named = [statements.one("SELECT id FROM version").hex] if versioning else []
+    with damaged("version", "DELETE FROM version"):
+        source.do(space, "delete", "hidden", *named)
+    source.do(space, "delete", "written later", *named)
+    source.do(space, "put", "written later", b"data")
+    copy_changes()
+    assert source.rebuild().rows["missed_delete"] == 2
+
+    assert len(scrub().repairs) == 1
+
+    assert statements.rows("SELECT key FROM version") == [("written later",)]
+    assert statements.rows("SELECT FROM missed_delete") == scrub().repairs == []
+
+
 def copies_of(source, name):
     return [one.shards[name] for one in source.storage.everything.values() if name in one.shards]
 

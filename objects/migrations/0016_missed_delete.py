@@ -1,0 +1,20 @@
+"""Deletes that found nothing, until the next check of the database (sql/missed_deletes.sql)."""
+
+from django.db import migrations
+
+SQL = """
+CREATE TABLE missed_delete (
+    id uuid PRIMARY KEY,
+    bucket_id uuid NOT NULL,
+    key text COLLATE "C" NOT NULL,
+    version_id uuid,
+    seq bigint NOT NULL,
+    created timestamptz NOT NULL
+)
+"""
+
+
+class Migration(migrations.Migration):
+    dependencies = [("objects", "0015_extent_ledger")]
+
+    operations = [migrations.RunSQL(SQL, "DROP TABLE missed_delete")]
