@@ -33,7 +33,6 @@ OF_BUCKETS = {
     "replication_resync": _IS_SHARED,
     "replication_tombstone": _IS_SHARED,
     "object_rename": _IS_SHARED,
-    "missed_delete": _IS_SHARED,
     "temp_url_key": _IS_SHARED,
     # With those of deleted buckets, unless the restore has brought them back.
     "namespace_tombstone": f"{_IS_SHARED} OR t.bucket_id NOT IN (SELECT id FROM bucket)",
