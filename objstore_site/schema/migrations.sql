@@ -5246,6 +5246,7 @@ CREATE TABLE missed_delete (
     seq bigint NOT NULL,
     created timestamptz NOT NULL
 );
+CREATE INDEX missed_delete_key ON missed_delete (bucket_id, key);
 
 -- migration objstore_audit.0001_initial
 CREATE TABLE "audit_trail" ("id" uuid NOT NULL PRIMARY KEY, "source_id" uuid NOT NULL, "name" text NOT NULL, "tenant_id" uuid NOT NULL, "account_id" text NOT NULL, "canonical_id" text NOT NULL, "document" jsonb NOT NULL, "backlog" bigint DEFAULT 0 NOT NULL, "last_error" text DEFAULT '' NOT NULL);

@@ -72,6 +72,8 @@ BEGIN
         SELECT last_modified FROM version WHERE same(bucket_id, made.bucket_id) AND same(key, made.key) AND rank < made.rank
         ORDER BY rank DESC LIMIT 1));
     DELETE FROM namespace_tombstone WHERE id = tombstone_id(made.bucket_id, made.key, made.id);
+    -- Another cell's rank and clock cannot tell whether this version is older than a delete here.
+    DELETE FROM missed_delete WHERE same(bucket_id, made.bucket_id) AND same(key, made.key);
     INSERT INTO version VALUES (made.*);
     PERFORM add_extents(made.id, NULL, extents);
     INSERT INTO change (kind, bucket_id, key, seq, body) VALUES (

@@ -5,6 +5,7 @@ from contextlib import contextmanager
 import pytest
 from psycopg.errors import DataCorrupted
 
+from buckets.models import BucketDocument
 from objects.maintenance import missing_rows, rewrite
 from objects.services.versions.rename import rename
 from objstore_core.base.db.damage import DatabaseDamaged, WrongAnswers
@@ -14,7 +15,7 @@ from objstore_core.jobs.step import NotYet
 from objstore_site.hosts import consolidation
 from storage_nodes.cluster import holds
 from storage_nodes.journal import queries
-from storage_nodes.journal.checking import comparison, pages, scratch
+from storage_nodes.journal.checking import comparison, database, pages, scratch
 from storage_nodes.models import Drive
 from tests.support.journals import copy_changes
 from tests.support.namespace import acting
@@ -103,6 +104,39 @@ def test_a_delete_that_damage_made_miss_is_repeated_after_the_repair(source, ver
 
     assert statements.rows("SELECT key FROM version") == [("written later",)]
     assert statements.rows("SELECT FROM missed_delete") == scrub().repairs == []
+
+
+def repeat_deletes():
+    return statements.one("SELECT repeat_missed_deletes(ARRAY(SELECT id FROM missed_delete))")
+
+
+def test_a_missed_delete_spares_a_version_that_another_cell_sends_later(source):
+    space = source.bucket("")
+    source.do(space, "put", "model", b"")
+    source.do(space, "delete", "sent")
+    statements.rows(
+        "SELECT mirror_put(jsonb_populate_record(v, jsonb_build_object("
+        "'id', gen_random_uuid(), 'key', 'sent')), '[]', NULL) FROM version v"
+    )
+
+    assert repeat_deletes() == 0
+    assert statements.one("SELECT count(*) FROM version") == 2
+
+
+def test_a_missed_delete_waits_while_its_bucket_is_locked_or_fenced(source):
+    space = source.bucket("")
+    source.do(space, "put", "hidden", b"data")
+    bucket_id = statements.one("SELECT bucket_id FROM version")
+    with damaged("version", "DELETE FROM version"):
+        source.do(space, "delete", "hidden")
+
+    with database.connect() as other, other.transaction():
+        other.execute("SELECT pg_advisory_xact_lock(high, low) FROM lock_bucket(%s)", [bucket_id])
+        assert repeat_deletes() == 0
+    role = BucketDocument.objects.create(bucket_id=bucket_id, kind="cell_role", body="fenced")
+    assert repeat_deletes() == 0
+    role.delete()
+    assert repeat_deletes() == 1
 
 
 def copies_of(source, name):
