@@ -173,6 +173,21 @@ def test_only_a_held_copy_falls_back_on_what_a_late_write_replaced(source, is_he
     assert sizes == ({"small": 1, "large": 1, "twice": 1} if is_held else late)
 
 
+def test_a_held_copy_revives_no_version_that_a_removed_marker_had_hidden(source):
+    space = source.bucket("Enabled")
+    take_snapshot()
+    source.do(space, "put", "key", b"1")
+    source.do(space, "delete", "key")
+    began = statements.one("SELECT clock_timestamp()")
+    source.do(space, "put", "key", b"22")
+    source.do(space, "delete", "key", statements.one("SELECT id FROM version WHERE is_marker").hex)
+
+    rebuild(source.target, list(copy_drives(source).values()), held_since=began)
+
+    with psycopg.connect(source.target) as connection:
+        assert connection.execute("SELECT size FROM version WHERE is_latest").fetchall() == [(2,)]
+
+
 def test_a_record_counts_as_copied_while_any_drive_has_all_of_it(source):
     pack = SealedPack(source.storage, [5000])
     paths = copy_drives(source)
