@@ -38,6 +38,7 @@ objstore_site.local -> objstore_site.supervision: adoption child fork_server int
 objstore_site.local -> objstore_site.system: complaint marks pid_files privileges temporary waiting
 objstore_site.local.disks -> objstore_compat.start
 objstore_site.local.stages -> objstore_compat.start
+objstore_site.preparation -> objstore_site.hosts: first_credentials
 objstore_site.local.home -> objstore_site.home.directory
 objstore_site.preparation -> objstore_site.schema: foreign_tables functions recorded_sql recording
 objstore_site.preparation -> objstore_site.system: ahead

@@ -158,7 +158,7 @@ def _remove_host(command: NounCommand, options: Options) -> Answer:
             tell(f"The host will keep its access to the database. {error.message}")
             site = Site.of(config())  # an interrupted rotation may have moved on
     removed = removal.remove_host(
-        site, name, force=options["force"], wait=wait_with_progress, actor=ACTOR
+        site, name, force=options["force"], wait=wait_with_progress, actor=ACTOR, say=_say
     )
     is_rotated = rotates and _rotate_after_removal(command, name)
     warning = _what_a_removed_host_knows(site, is_rotated=is_rotated)

@@ -15,6 +15,7 @@ from objstore_site.failover.client import Agents, offers_drives, primary_of
 from objstore_site.failover.reports import Report
 from objstore_site.failover.roster import Host, Profile, Roster
 from objstore_site.failover.site import Site
+from objstore_site.hosts import credential_handover
 from objstore_site.system.waiting import NotInTime, wait_until
 from storage_nodes.cluster import draining, drives, holds, redundancy
 from storage_nodes.models import Drive, Node
@@ -23,9 +24,15 @@ _HANDOVER_WITHIN_S = 90.0
 
 
 def remove_host(
-    site: Site | None, name: str, *, force: bool, wait: Callable[[Job], object], actor: str
+    site: Site | None,
+    name: str,
+    *,
+    force: bool,
+    wait: Callable[[Job], object],
+    actor: str,
+    say: Callable[[str], object] = lambda line: None,
 ) -> list[int]:
-    """Remove a host's drives, then its membership; returns the drives' ids. It can be repeated.
+    """Remove a host's drives, credentials and membership; returns the drives' ids. Repeatable.
 
     The drives of a running host are drained first. Those of a host that is down are removed only
     if all data can be read without them, unless `force` is given.
@@ -51,6 +58,9 @@ def remove_host(
     else:
         give_up(nodes, force=force, actor=actor)
     audit.record(actor, "cluster.remove_host", host.name if host else name)
+    # First, because a switchover or this host's own removal ends the connection to the database.
+    for line in credential_handover.take_from(profile.name if profile else name, actor=actor):
+        say(line)
     if agents and host:
         _end_membership(agents, host)
     return [drive.pk for drive in used]

@@ -16,7 +16,7 @@ from objstore_core.base.config import Config
 from objstore_core.tenants import audit
 from objstore_core.tenants.models import AccessKey, Audit, Tenant
 from objstore_features.namespace.models import Namespace
-from objstore_site.preparation.first_credentials import ACTOR, ADMIN, first_key
+from objstore_site.hosts.first_credentials import ACTOR, ADMIN, first_key
 
 _ACTION, _SUBJECT = "cluster.set_credentials", "chart"
 

@@ -12,8 +12,8 @@ from django.db.models import QuerySet
 from objstore_core.base.config import Config
 from objstore_core.base.errors import InvalidRequest
 from objstore_site.home import location
+from objstore_site.hosts.first_credentials import ACTOR
 from objstore_site.preparation import host, nodes
-from objstore_site.preparation.first_credentials import ACTOR
 from objstore_site.startup import copies, drive_survey, layouts, report
 from objstore_site.startup.facts import DriveFacts, DriveState, Facts, Layout
 from storage_nodes.cluster import holds, redundancy, replacement

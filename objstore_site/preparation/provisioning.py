@@ -22,18 +22,16 @@ from objstore_site.failover import roster
 from objstore_site.home import credentials, membership
 from objstore_site.home.directory import Home
 from objstore_site.home.drives import present_drives
-from objstore_site.hosts import shared_settings
+from objstore_site.hosts import credential_handover, first_credentials, root_record, shared_settings
 from objstore_site.hosts.durability import describe_durability
+from objstore_site.hosts.first_credentials import ACTOR
 from objstore_site.preparation import (
     disks,
-    first_credentials,
     minio_brokers,
     minio_webhooks,
     new_copy,
     recognition,
-    root_record,
 )
-from objstore_site.preparation.first_credentials import ACTOR
 from objstore_site.preparation.nodes import register_nodes
 from objstore_site.schema import migrating
 from objstore_site.startup import database_files
@@ -122,6 +120,7 @@ class Provisioning:
 
     def _prepare_credentials(self, current: Config, home: Home) -> None:
         if not _keeps_credentials(current):
+            credential_handover.remember_given(current)
             if not (current.cluster.listed_as and first_credentials.is_applied(current)):
                 self._warn(_unused(current, "the cluster's first host"))
             return
@@ -135,7 +134,7 @@ class Provisioning:
                 credentials.write(home.credentials, dict.fromkeys(SHARED, "") | known | own)
                 self._warn(_unused(current, f"the directory cell {namespace.directory}"))
                 return  # only the directory changes identities
-        record = current.home / "minio-identity-sources"
+        record = current.home / root_record.SOURCES_FILE
         if current.cluster.listed_as:
             known = root_record.restore(known, record)
         access_key, secret_key = first_credentials.first_key(current, known)
@@ -146,7 +145,7 @@ class Provisioning:
         if current.cluster.minio_identity or record.exists():
             minio_identity = import_module("objstore_site.preparation.minio_identity")
             self._warn(minio_identity.register(record, current.cluster.tenant, ACTOR))
-        if current.cluster.listed_as:
+        if current.cluster.listed_as or membership.read(current.home):
             root_record.save(credentials.read(home.credentials), record)
         self.has_own_credentials = True
 
@@ -156,13 +155,14 @@ class Provisioning:
 
 
 def _keeps_credentials(current: Config) -> bool:
-    """The first host does. Among listed hosts, the oldest takes over if that was removed."""
+    """The first host does. Once it is removed, the listed host that took over, or the oldest."""
     if not membership.has_joined(current.home):
         return True
     found = roster.read(current.home) if current.cluster.listed_as else None
     if found is None or found.find(membership.FIRST_NODE):
         return False
-    return found.hosts[0].name == membership.node_name(current.home)
+    keeper = found.find(root_record.last().get("host", "")) or found.hosts[0]
+    return keeper.name == membership.node_name(current.home)
 
 
 def _unused(current: Config, responsible: str) -> list[str]:

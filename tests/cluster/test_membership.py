@@ -157,6 +157,8 @@ def test_a_host_in_a_third_zone_takes_a_seat_and_hosts_are_removed(cluster):
     assert cluster.settled() is first
 
     third.command("cluster", "remove-host", first.name, within_s=1200).check_returncode()
+    assert third.access.access_key != cluster.access.access_key
+    cluster.access = third.access
     wait_for(lambda: not first.has_runner(), "the removed host to stop")
     assert "was removed" in (first.home / "runner.log").read_text()
     wait_for(lambda: members() == {second.name, third.name, fourth.name}, "the client's return")

@@ -20,11 +20,11 @@ from objstore_core.base.config import config
 from objstore_core.django_helpers.commands import StoreCommand, plain_errors
 from objstore_site.home.directory import Home
 from objstore_site.home.drives import validate_drives
+from objstore_site.hosts.first_credentials import ACTOR, ADMIN
 from objstore_site.preparation import (
     actions,
     chart_credentials,
 )
-from objstore_site.preparation.first_credentials import ACTOR, ADMIN
 from objstore_site.preparation.provisioning import Provisioning
 from objstore_site.schema import migrating
 

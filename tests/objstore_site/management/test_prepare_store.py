@@ -21,8 +21,9 @@ from objstore_site.home import credentials as told
 from objstore_site.home import membership
 from objstore_site.home.directory import Home
 from objstore_site.home.drives import remember_drives
+from objstore_site.hosts import root_record
 from objstore_site.keys import evidence, exporting
-from objstore_site.preparation import drive_records, host, root_record
+from objstore_site.preparation import drive_records, host
 from objstore_site.startup.facts import Facts, HomeFacts
 from storage_nodes.models import Drive, Node, Zone
 from tests.support.commands import run

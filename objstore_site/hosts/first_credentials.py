@@ -19,6 +19,8 @@ from objstore_site.system import ahead
 
 ACTOR = "make run"
 ADMIN = "admin"
+# An entry of `known` that is never saved: the removal of a host has revoked the admin's password.
+NEEDS_PASSWORD = "needs_password"
 
 
 def complete(current: Config, known: dict[str, str], access_key: str, secret_key: str) -> None:
@@ -119,6 +121,8 @@ def _admin_name(current: Config, known: dict[str, str]) -> str:
 def _admin(current: Config, known: dict[str, str], name: str) -> tuple[str, str]:
     """The password of the console's admin, as far as we know it, and its hash."""
     given, told = current.cluster.admin_password, known.get("admin_password")
+    if NEEDS_PASSWORD in known:
+        given = given or secrets.token_urlsafe(12)
     user = User.objects.filter(username=name).first()
     # Trying a password takes a tenth of a start: only when its hash has changed.
     if user is not None and told is not None and given in ("", told):
