@@ -21,9 +21,10 @@ _GIVEN = ("access_key", "secret_key", "admin_user", "admin_password")
 
 
 def remember_given(current: Config) -> None:
-    """Keep this start's root user and password for `remove-host`, whose shell may lack them."""
+    """Keep this start's root login and endpoint for `remove-host`, whose shell may lack them."""
     file = _given_file(current)
     given = {name: value for name in _GIVEN if (value := getattr(current.cluster, name))}
+    given |= {"endpoint": credentials.endpoint(current), "region": current.s3.region}
     if given != credentials.read(file):
         file.parent.mkdir(mode=0o711, parents=True, exist_ok=True)
         credentials.write(file, given)
@@ -98,7 +99,11 @@ def _write_here() -> list[str]:
     given = {name: remembered.get(name, "") for name in _GIVEN}
     sources = home.path / root_record.SOURCES_FILE
     known = root_record.restore({"admin_password": given["admin_password"]}, sources)
-    with override(cluster=given | {"tenant": record["tenant"]}) as current:
+    s3 = {
+        "url": remembered.get("endpoint", config().s3.url),
+        "region": remembered.get("region", config().s3.region),
+    }
+    with override(s3=s3, cluster=given | {"tenant": record["tenant"]}) as current:
         access_key, secret_key = first_credentials.first_key(current, known)
         first_credentials.complete(current, known, access_key, secret_key)
         is_kept = not (given["secret_key"] or record["generated_key"])

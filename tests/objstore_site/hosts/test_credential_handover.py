@@ -148,3 +148,11 @@ def test_the_token_of_an_earlier_release_is_revoked(hosts):
     Audit.objects.filter(action="cluster.set_credentials").delete()
     hosts.remove(FIRST, on="b")
     assert working(first) == {"key", "login"}
+
+
+def test_the_new_file_has_the_endpoint_and_region_of_the_running_host(hosts):
+    hosts.start(FIRST)
+    with override(s3={"url": "http://b:9100", "region": "eu-1"}):
+        hosts.start("b")
+    new = hosts.remove(FIRST, on="b")
+    assert (new["endpoint"], new["region"]) == ("http://b:9100", "eu-1")
