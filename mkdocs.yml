@@ -53,6 +53,7 @@ nav:
       - repository/deploy/README.md
   - Move from MinIO:
       - how-to/coming-from-minio.md
+      - how-to/minio-volume.md
       - how-to/import.md
       - minio-server.md
       - minio-admin.md
@@ -135,6 +136,7 @@ nav:
           - formats/audit.md
           - formats/remote-tier.md
           - formats/owner.md
+          - formats/minio-volume.md
           - formats/notifications.md
           - formats/swift.md
           - formats/iceberg.md

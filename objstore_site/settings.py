@@ -70,6 +70,7 @@ NAMESPACE_DIRECTORY = "objstore_features.namespace.directory.claims"
 NAMESPACE_OBJECTS = "objstore_features.namespace.remote_objects"
 COMMAND_RUNNER = "objstore_features.namespace.commands.run"
 OUTSIDE_PLACES = "workers.helpers.outside.place_names"
+SOURCE_STREAM = "objstore_features.switching.reading.SourceStream"
 RECORDED_PROBLEMS = "objstore_site.status.records.problems"
 
 MIDDLEWARE = [

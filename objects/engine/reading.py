@@ -172,7 +172,8 @@ async def open_stored(store: Store, version: VersionView, part: ByteRange | None
 def _held_bytes(version: VersionView) -> int:
     """What a download of this version holds, however slow its client is."""
     if not version.locations:
-        return min(version.stored_size, remote.CHUNK_BYTES) + WHOLE
+        chunk_bytes = 2 * WHOLE if version.tiering.source else remote.CHUNK_BYTES
+        return min(version.stored_size, chunk_bytes) + WHOLE
     return transfers.DOWNLOAD_BYTES + (0 if version.encryption is None else 2 * CHUNK_BYTES)
 
 

@@ -48,7 +48,7 @@ BEGIN
                            THEN one -> 'encryption' ELSE old.encryption END,
         'extents', to_jsonb(ARRAY(SELECT jsonb_build_array(segment_id, "offset", record_size, skip, length)
                                   FROM extent WHERE same(version_id, old.id) ORDER BY position)));
-    IF old.tiering ->> 'copy' IS NULL OR body -> 'extents' <> '[]' THEN
+    IF (old.tiering ?| '{copy, source}') IS NOT TRUE OR body -> 'extents' <> '[]' THEN
         PERFORM require_extents(old.id, body -> 'extents', coalesce((old.encryption ->> 'stored_size')::bigint, old.size));
     END IF;
     -- For the audit records of both changes.

@@ -57,7 +57,7 @@ BEGIN
         DELETE FROM extent WHERE same(version_id, old.id);
         PERFORM add_extents(old.id, NULL, body -> 'extents');
     END IF;
-    IF moved.tiering ->> 'copy' IS NULL
+    IF moved.tiering ->> 'copy' IS NULL AND moved.tiering ->> 'source' IS NULL
        AND coalesce((old.encryption ->> 'stored_size')::bigint, old.size)
            <> (SELECT coalesce(sum(length), 0) FROM extent WHERE same(version_id, old.id)) THEN
         RAISE check_violation USING MESSAGE = format('the move would lose data of version %s', old.id);

@@ -1,4 +1,4 @@
-"""Streams a version from the drives or its remote copy, following it if it moves meanwhile."""
+"""Streams a version from the drives, its remote copy or MinIO's volume, and follows its moves."""
 
 from __future__ import annotations
 
@@ -17,6 +17,7 @@ from objstore_core.base.errors import DataLost, NotEnoughShards, TierUnavailable
 from objstore_core.base.io import progress
 from objstore_core.base.io.streams import PIECE
 from objstore_core.base.io.window import LARGEST, Window
+from objstore_core.django_helpers.interfaces import SOURCE_STREAM
 from storage_nodes.located import HAS_LOSSES
 from storage_nodes.read.remote import SPAN_BYTES
 from storage_nodes.read.stream import Stream as DriveStream
@@ -130,7 +131,10 @@ class VersionStream:
         if self._copy is not None:
             return _RemoteStream(self._store, UUID(self._copy), self._at, self._stop)
         if not locations:
-            return None
+            if self._version.tiering.source is None:
+                return None
+            stream: Stream = SOURCE_STREAM.load()(self._store, self._version, self._at, self._stop)
+            return stream
         if sum(map(_LENGTH, locations)) < self._version.stored_size:
             return _IncompleteStream(self._store)
         refresh = partial(self._store.lookups.locations, self._version)
@@ -144,7 +148,7 @@ class VersionStream:
         copy, locations = row
         if copy != self._copy and self._uses_tiers:
             self._copy = copy
-        elif locations and (self._copy or self._source is None):
+        elif locations and (self._copy or self._source is None or self._version.tiering.source):
             self._copy = None
         else:
             return False

@@ -20,6 +20,7 @@ _OBSOLETE = """
     SELECT t.id FROM tier_transfer t LEFT JOIN version v ON v.id = t.version_id
      WHERE v.id IS NULL OR CASE t.job
            WHEN 'transition' THEN v.tiering ? 'target'
+           WHEN 'convert' THEN v.tiering ? 'source'
            WHEN 'restore' THEN v.tiering ? 'restore_days'
                OR (v.tiering ->> 'restored_until')::bigint <= extract(epoch FROM now())
            -- The subject of a re-encoding is the bucket, which a space and a filter may follow.

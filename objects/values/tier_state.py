@@ -29,6 +29,12 @@ class Tiering(NamedTuple):
     next_level: str | None = None
     # The remote tier that holds the copy, where that is not the version's class.
     tier: str | None = None
+    # For bytes that only MinIO's volume has: `BUCKET/KEY` there, and the version's id and time.
+    source: str | None = None
+    source_version: str | None = None
+
+    def without_source(self) -> Tiering:
+        return self._replace(source=None, source_version=None)
 
     def to_json(self) -> dict[str, Any] | None:
         return {name: value for name, value in self._asdict().items() if value} or None
@@ -36,7 +42,7 @@ class Tiering(NamedTuple):
     @property
     def is_local(self) -> bool:
         """Whether the drives hold the data for certain. A locked version may keep it as well."""
-        return self.copy is None or self.restored_until is not None
+        return self.source is None and (self.copy is None or self.restored_until is not None)
 
     @property
     def is_restoring(self) -> bool:

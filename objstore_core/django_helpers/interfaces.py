@@ -48,3 +48,5 @@ COMMAND_RUNNER = Interface("COMMAND_RUNNER", "objstore_core.django_helpers.comma
 OUTSIDE_PLACES = Interface("OUTSIDE_PLACES", "objstore_core.jobs.instance")
 # Returns the `Problem`s that status finds in the database and the home.
 RECORDED_PROBLEMS = Interface("RECORDED_PROBLEMS", "objstore_features.health.acknowledgements")
+# Takes the store, a version on MinIO's volume and a range, and returns a `Stream` of stored bytes.
+SOURCE_STREAM = Interface("SOURCE_STREAM", "objects.tiers.stream")

@@ -206,6 +206,12 @@ REENCODE = Family(
     slice_s=3.0,
     disturbs_copies=True,
 )
+CONVERT = Family(
+    name="convert",
+    does="Copies the objects on MinIO's volume to the drives, and deletes MinIO's files.",
+    external=True,
+    disturbs_copies=True,
+)
 ACCESS_SCAN = Family(
     name="access_scan",
     does="Queues INTELLIGENT_TIERING versions that have gone unread for a colder level.",

@@ -19,7 +19,14 @@ from objstore_core.base.errors import (
 )
 from objstore_core.base.io import deadline
 from objstore_core.base.observability import metrics
-from objstore_core.kms.providers.base import LOCAL, Provider, ProviderError, destination, provider
+from objstore_core.kms.providers.base import (
+    LOCAL,
+    SECRET,
+    Provider,
+    ProviderError,
+    destination,
+    provider,
+)
 
 log = logging.getLogger("kms.keyring")
 
@@ -87,7 +94,7 @@ class Keyring:
 
     async def _call(self, key: Key, kind: str, operation: str, use: Callable[[Provider], T]) -> T:
         try:
-            if kind == LOCAL:
+            if kind in (LOCAL, SECRET):
                 result = use(provider(kind))
             else:
                 result = await deadline.acall(

@@ -7,6 +7,7 @@ needs has its name back before one runs again.
 from __future__ import annotations
 
 import asyncio
+import os
 from collections.abc import Sequence
 from dataclasses import dataclass, field
 from datetime import UTC, datetime
@@ -59,6 +60,10 @@ WITH broken AS (
 SELECT b.name, v.key, v.id, v.is_null, count(*) OVER ()
   FROM lost JOIN version v USING (id) JOIN bucket b ON b.id = v.bucket_id
  ORDER BY b.name, v.key, v.rank LIMIT %(most)s
+"""
+_ON_MINIO_VOLUME = """
+SELECT id, regexp_replace(tiering ->> 'source', '/$', '__XLDIR__') FROM version
+ WHERE tiering ? 'source'
 """
 _BROKEN_UPLOADS = """
 SELECT count(DISTINCT p.upload_id) FROM extent e JOIN part p ON p.id = e.part_id
@@ -138,7 +143,7 @@ def reconcile(
             notes=[note.replace("in the journal", "in the backup") for note in report.notes],
         )
         versions = asyncio.run(_lost_remote_copies(connection, outcome))
-        lost = unreadable(connection, segments, versions)
+        lost = unreadable(connection, segments, versions + _lost_minio_files(connection))
         outcome.unreadable, outcome.unreadable_count = lost.unreadable, lost.unreadable_count
         outcome.broken_uploads = connection.execute(_BROKEN_UPLOADS, (segments,)).fetchall()[0][0]
         # What the database does not know of may be the only copy of what it cannot read.
@@ -160,6 +165,16 @@ def unreadable(
         outcome.unreadable.append({"bucket": bucket, "key": key, "version_id": version_id})
         outcome.unreadable_count = count
     return outcome
+
+
+def _lost_minio_files(connection: Connection) -> list[UUID]:
+    """The versions whose files on MinIO's volume a conversion has deleted since."""
+    lost = []
+    for (roots,) in connection.execute("SELECT paths FROM minio_volume").fetchall():
+        for version, source in connection.cursor().stream(_ON_MINIO_VOLUME):
+            if not any(os.path.exists(f"{root}/{source}/xl.meta") for root in roots):
+                lost.append(version)
+    return lost
 
 
 async def _lost_remote_copies(connection: Connection, outcome: Outcome) -> list[UUID]:

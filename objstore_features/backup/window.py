@@ -8,12 +8,15 @@ from objstore_core.base.config import config
 from objstore_core.django_helpers import statements
 
 # A removed drive takes its trash along.
+# A conversion deletes MinIO's files of deleted objects at once.
 # Tiers keep deleted data for the trash period, or until `cluster reclaim`.
 _EARLIEST = """
 WITH data AS (
     SELECT greatest(
         (SELECT max(greatest(purged_until, CASE WHEN state = 'removed' THEN last_seen END))
            FROM drive),
+        (SELECT now() FROM minio_volume WHERE state = 'converting'),
+        (SELECT max(finished) FROM job_done WHERE family = 'convert'),
         (SELECT greatest(now() - make_interval(secs => %s),
                          (SELECT max(finished) FROM job_done
                            WHERE family = 'reclaim' AND subject = ''))

@@ -32,6 +32,7 @@ _HOSTS = ("See the hosts", "/ui/cluster/#hosts")
 _BACKUPS = ("See why", "/ui/cluster/#backups")
 _JOURNAL = ("See its job", "/ui/jobs/?type=journal")
 _JOBS = ("See the jobs", "/ui/jobs/")
+_MINIO = ("See MinIO's volume", "/ui/cluster/minio/")
 _ROOM = ("Reclaim space or add drives", "/ui/cluster/")
 
 # fmt: off
@@ -93,6 +94,13 @@ KINDS = {
     "backup-degraded": Kind("Backup files lack their second copy.", "drive list", _BACKUPS, causes=_ANY, is_choice=True),
     "replication-stalled": Kind("A destination fails, or is 15 minutes behind.", "replication status", ("See the errors", "/admin/replication/link/")),
     "tier-damaged": Kind("A remote tier has damaged or missing data.", "tier problems", ("See which", "/api/v1/tier-problems")),
+    "minio-unconverted": Kind("Objects are served from MinIO's files, which are not repaired.", "volume convert", _MINIO, is_choice=True),
+    "minio-converting": Kind("The conversion of MinIO's volume has not finished.", "volume status", _MINIO),
+    "minio-running": Kind("MinIO has run on the volume while this store served it.", "volume status", _MINIO),
+    "minio-drives": Kind("Drives with unconverted data of MinIO are missing.", "volume status", _MINIO, causes=("drive-down",)),
+    "minio-damaged": Kind("Objects in MinIO's files are damaged or missing.", "cluster verify", _MINIO),
+    "minio-unreadable": Kind("Some objects of MinIO cannot be read.", "volume status", _MINIO, is_choice=True),
+    "minio-left-out": Kind("Settings or rights of MinIO were not carried over.", "volume status", _MINIO, is_choice=True),
     "cdn-purges": Kind("Purges of a CDN fail.", "cdn list", ("See why", "/ui/cdns/{}/")),
     "events-undelivered": Kind("Events were given up.", "events list", ("Retry or discard them", "/admin/events/delivery/")),
     "identity-source": Kind("An LDAP or OIDC source cannot be checked.", "identity list", ("See the sources", "/ui/access/sources/")),

@@ -75,7 +75,7 @@ def parse(archive: bytes) -> Export:
     if sum(map(len, files.values())) > MAX_IDENTITIES:
         raise InvalidArgument(f"An export can have at most {MAX_IDENTITIES:,} entries.")
     try:
-        return _export(files)
+        return from_files(files)
     except (KeyError, TypeError, ValueError, AttributeError, RecursionError):
         raise InvalidArgument(f"{_NOT_AN_EXPORT}: an entry is not valid.") from None
 
@@ -108,7 +108,9 @@ def _unpack(archive: bytes) -> dict[str, dict[str, Any]]:
     return files
 
 
-def _export(files: dict[str, dict[str, Any]]) -> Export:
+def from_files(files: dict[str, dict[str, Any]]) -> Export:
+    """The archive's parsed files, by their names without `.json`."""
+
     def attached(file: str, name: str) -> tuple[str, ...]:
         listed = files[file].get(name, {}).get("policy", "").split(",")
         return tuple(sorted({one.strip() for one in listed} - {""}))

@@ -20,6 +20,8 @@ _ABOUT_THE_CALLER = re.compile(
     r"\$\{|aws:(user|principal|groups)|jwt:|ldap:|s3:(authtype|signature|x-amz-content-sha256)",
     re.IGNORECASE,
 )
+# Conditions see our ids, so a Deny for such a version would never apply.
+_BY_VERSION_ID = re.compile(r'"s3:versionid": (\[[^]]*|"[^"]*)-', re.IGNORECASE)
 
 
 def translate(text: str, report: Callable[[str], None]) -> str | None:
@@ -37,6 +39,8 @@ def translate(text: str, report: Callable[[str], None]) -> str | None:
         kept = effective if is_plain else [_for_anonymous(one) for one in effective]
     except (ValueError, KeyError, TypeError, AttributeError, RecursionError):
         raise MalformedPolicy("The source's policy is not a policy document.") from None
+    if _BY_VERSION_ID.search(json.dumps(kept)):
+        raise MalformedPolicy("A condition names a version by its id at MinIO.")
     if ignored := len(statements) - len(effective):
         report(f"Statements that name users were left out ({ignored}); MinIO ignores them too.")
     if kept == statements:

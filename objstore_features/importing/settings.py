@@ -157,6 +157,20 @@ def carry(
             yield name, str(error)
 
 
+def preview(client: Any, bucket: BucketView) -> Iterator[tuple[str, str]]:
+    """What `carry` would leave out of an empty bucket, as far as is known without a database."""
+    for name, operation in _READ_BY.items():
+        dropped: list[str] = []
+        try:
+            _convert(name, client, operation, bucket, dropped.append)
+        except StoreError as error:
+            dropped.append(reason_of(error))
+        yield from ((name, reason) for reason in dropped)
+    for name, operation in _LEFT_BEHIND.items():
+        if read(client, operation, bucket.name):
+            yield name, "This setting is not imported."
+
+
 def _is_same(document: Document, stored: str) -> bool:
     """MinIO lists a policy's actions and resources in another order each time."""
     if isinstance(document, BucketPolicy):

@@ -91,9 +91,13 @@ class Section:
         }
 
     def read_values(self, text: str) -> Values:
+        """`effective` for the pairs of a line."""
+        return self.effective(_pairs(text.strip()))
+
+    def effective(self, given: Values) -> Values:
         """The keys that have an effect. One that cannot be honoured is refused by name."""
         values, harmless = {}, ("comment", *_TUNING[self.subsystem].split())
-        for key, value in _pairs(text.strip()).items():
+        for key, value in given.items():
             is_unused = _UNSUPPORTED.fullmatch(key) and value.lower() in ("", "off", "false")
             if key in KEYS[self.subsystem]:
                 values[key] = value

@@ -20,6 +20,7 @@ _SETTINGS = {
     "MINIO_SERVER_URL": "OBJSTORE_S3_URL",
     "MINIO_BROWSER_REDIRECT_URL": "OBJSTORE_CONSOLE_URL",
     "MINIO_API_CORS_ALLOW_ORIGIN": "OBJSTORE_S3_DEFAULT_CORS_ORIGINS",
+    "MINIO_KMS_AUTO_ENCRYPTION": "OBJSTORE_ENCRYPTION_ALWAYS",
     "MINIO_COMPRESSION_ENABLE": "OBJSTORE_CODING_COMPRESSION",
 }
 # The older names count only without the newer ones.
@@ -68,7 +69,7 @@ def is_off(value: str | None) -> bool:
 def settings(variables: Mapping[str, str]) -> dict[str, RawValue]:
     """The settings that the variables stand for. Refuses those that protect something."""
     for name, value in variables.items():
-        if name in _KMS_KEY:
+        if name in _KMS_KEY or name in _SETTINGS:
             continue
         for start, advice in _PROTECTIVE.items():
             if name.startswith(start) and not (is_off(value) or identity.is_accepted(name)):
@@ -101,9 +102,16 @@ def settings(variables: Mapping[str, str]) -> dict[str, RawValue]:
                 " dots, hyphens and underscores, and the key is 32 bytes in Base64."
             )
         found["OBJSTORE_KMS_IMPLIED_KEY"] = RawValue(name, _KMS_KEY[0])
+        found["OBJSTORE_KMS_SECRET"] = RawValue(secret, _KMS_KEY[0])
     if identity.sources(variables):
         found["OBJSTORE_MINIO_IDENTITY"] = RawValue("true", "MINIO_IDENTITY_*")
     return found
+
+
+def with_kms_key(variables: Mapping[str, str]) -> dict[str, str]:
+    """With the key itself, if a file holds it."""
+    key = _credential(variables, _KMS_KEY[:1])
+    return {**variables, _KMS_KEY[0]: key.text if key else ""}
 
 
 def ignored(variables: Mapping[str, str]) -> list[str]:

@@ -54,6 +54,14 @@ class Key:
         """Those of the key and of its versions."""
         return [one for one in (self.problem, *(v.problem for v in self.versions)) if one]
 
+    def folders(self) -> list[Path]:
+        """Where the key's directory is or would be, on each drive."""
+        return [drive.root / self._path for drive in self._layout.drives]
+
+    def bucket_folders(self) -> list[Path]:
+        """The same for its bucket."""
+        return [drive.root / self.bucket for drive in self._layout.drives]
+
     def files(self) -> Iterator[Path]:
         """The existing shards of all versions, hidden ones too, and after them each xl.meta.
 

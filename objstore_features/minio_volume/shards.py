@@ -56,6 +56,16 @@ class PartShards:
                 yield (piece := cell[within : within + stop - start])
                 start += len(piece)
 
+    def count_damaged(self) -> int:
+        """Reads every shard. Raises `Unreadable` if a block has too few intact ones."""
+        damaged: set[int] = set()
+        for block in range(-(-self.size_bytes // self._entry.block_bytes)):
+            intact = {copy.shard for copy in self._copies if self._load(copy, block)}
+            if len(intact) < self._entry.data_shards:
+                raise self._too_few(len(intact))
+            damaged |= {copy.shard for copy in self._copies} - intact
+        return len(damaged)
+
     def _recover(self, block: int, wanted: int, cells: dict[int, bytes | None]) -> bytes:
         intact = {}
         for shard in sorted(copy.shard for copy in self._copies):

@@ -93,6 +93,11 @@ class Version:
         return sum(part.size_bytes for part in self.parts)
 
     @property
+    def spare_shards(self) -> int:
+        """How many more of the drives that record it could be lost."""
+        return len({copy.shard for copy in self._candidate.copies}) - self.data_shards
+
+    @property
     def is_multipart(self) -> bool:
         return "-" in self.etag
 
@@ -110,6 +115,16 @@ class Version:
             if (first := max(start, 0)) < (stop := min(end, part.size_bytes)):
                 yield from self._read_part(position, first, stop)
             start, end = start - part.size_bytes, end - part.size_bytes
+
+    def count_damaged_shards(self) -> int:
+        """Reads all shards, which needs no key. Raises `Unreadable` if too few are intact."""
+        if self.problem and self.problem.reason is not Reason.KEY_MISSING:
+            raise Unreadable(self.problem.reason, str(self.problem))
+        count = 0
+        for position in range(len(self.parts)):
+            with closing(PartShards(self._path, self._candidate, position)) as shards:
+                count += shards.count_damaged()
+        return count
 
     def _read_part(self, position: int, start: int, end: int) -> Iterator[bytes]:
         entry = self._entry

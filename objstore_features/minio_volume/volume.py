@@ -131,6 +131,13 @@ def open_volume(paths: Sequence[str | Path], variables: Mapping[str, str]) -> It
         yield volume
 
 
+@contextmanager
+def open_without_key(paths: Sequence[str | Path]) -> Iterator[Volume]:
+    """For checks of a volume that `open_volume` has accepted. Raises `VolumeRefused`."""
+    with ExitStack() as cleanup:
+        yield Volume(open_drives([Path(path) for path in paths], cleanup), None)
+
+
 def _master_key(variables: Mapping[str, str]) -> MasterKey | None:
     for variable in _KEY_SERVER_VARIABLES:
         if variables.get(variable):

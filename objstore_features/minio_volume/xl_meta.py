@@ -130,7 +130,7 @@ def _text(raw: msgspec.Raw) -> str:
         return msgspec.msgpack.decode(raw, type=str)
     except (UnicodeDecodeError, msgspec.DecodeError):
         value = io.BytesIO(raw)
-        return _take(value, _number(value, _TEXT)).decode("latin-1")
+        return _take(value, _number(value, _TEXT)).decode(errors="surrogateescape")
 
 
 def _inline(file: BinaryIO) -> dict[str, int]:

@@ -13,6 +13,8 @@ from objstore_features.replication.models import (
     ImportedVersion,
     ImportItem,
     Link,
+    MinioRelease,
+    MinioVolume,
     PlainReplica,
     Remote,
     Resync,
@@ -114,3 +116,15 @@ class ResyncAdmin(ReadOnlyAdmin):
 class TombstoneAdmin(ReadOnlyAdmin):
     list_display = ("id", "bucket_id", "marker")
     search_fields = ("=bucket_id",)
+
+
+@admin.register(MinioVolume)
+class MinioVolumeAdmin(ReadOnlyAdmin):
+    list_display = ("id", "state", "drive_count", "converted_bytes", "created")
+    search_fields = ("=state",)
+
+
+@admin.register(MinioRelease)
+class MinioReleaseAdmin(ReadOnlyAdmin):
+    list_display = ("path", "label", "holder")
+    search_fields = ("=path",)

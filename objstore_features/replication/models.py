@@ -328,3 +328,48 @@ class ImportItem(models.Model):
 
     def __str__(self) -> str:
         return self.key
+
+
+class MinioVolume(models.Model):
+    """The volume that the store was started on. See docs/formats/minio-volume.md."""
+
+    id = models.UUIDField(primary_key=True, help_text="MinIO's deployment id.")
+    state = models.TextField()
+    drive_count = models.IntegerField()
+    paths = models.JSONField(default=list, help_text="The drives that the last start found.")
+    problem = models.TextField(blank=True, help_text="Why that start could not open them.")
+    activity = models.JSONField(help_text="When MinIO last used each drive.")
+    damaged = models.JSONField(default=list, help_text="The first keys whose reads have failed.")
+    totals = models.JSONField(default=dict)
+    report = models.JSONField(default=dict, help_text="What the switch left out.")
+    kept = models.JSONField(default=dict, help_text="The keys that the conversion left.")
+    position = models.JSONField(null=True, help_text="The last bucket and key done, in hex.")
+    converted_bytes = models.BigIntegerField(default=0)
+    created = models.DateTimeField(db_default=Now())
+
+    class Meta:
+        db_table = "minio_volume"
+        verbose_name = "MinIO volume"
+
+    def __str__(self) -> str:
+        return str(self.id)
+
+
+class MinioRelease(models.Model):
+    """A version on MinIO's volume that was deleted here, or copied."""
+
+    id = models.UUIDField(primary_key=True, default=new_id)
+    path = models.TextField(db_collation="C")
+    label = models.TextField(blank=True, help_text="Empty once the key's files are being deleted.")
+    holder = models.UUIDField(null=True, help_text="The version that has the copy.")
+
+    class Meta:
+        db_table = "minio_release"
+        verbose_name = "released MinIO version"
+        indexes = [
+            models.Index(fields=["path"], name="minio_release_path"),
+            models.Index(fields=["id"], condition=Q(label=""), name="minio_release_begun"),
+        ]
+
+    def __str__(self) -> str:
+        return self.path

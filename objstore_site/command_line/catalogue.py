@@ -62,6 +62,7 @@ GROUPS = {
         "remote": "Register other S3 servers",
         "replication": "Show and verify replication to remotes",
         "import": "Import buckets from MinIO or another S3 server",
+        "volume": "Show and convert the volume that MinIO has left",
         "tier": "Manage storage classes and remote tiers",
         "tiering": "Move objects by how long they go unread",
         "cdn": "Attach buckets to CDNs and purge their caches",

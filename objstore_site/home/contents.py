@@ -23,6 +23,7 @@ _HOME_ENTRIES = (
     "leases.*", "witness", "postgresql", "postgresql.*", "backup-scratch-*", "failpoints*",
     "credentials.json*", "drives.json", "backup-*destination.json", record.FILE, "location.json",
     "copy-of", "notification-addresses.json", one_drive.FILE, added_drives.NOT_COPIED,
+    "minio-state", "minio-variables.json",
 )  # fmt: skip
 _SIGNS_OF_A_HOME = (record.FILE, "run/runner.lock")
 _SIGNS_OF_A_STORE = ("keys/node.key", "keys/host.json", f"{location.INNER_DRIVE}/{IDENTITY}")

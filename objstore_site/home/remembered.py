@@ -36,7 +36,7 @@ _NEVER_KEPT = (
     "home", "database.url", "database.hosts_file", "redis.url", "nodes.tls",
     "coding.default_policy", "cluster.access_key", "cluster.secret_key", "cluster.admin_password",
     "coding.compression", "logs.level", "console.debug", "proof.*", "cluster.id", "cluster.secret",
-    "cluster.listed_*", "notify.urls", "notify.heartbeat_url",
+    "cluster.listed_*", "notify.urls", "notify.heartbeat_url", "kms.secret",
 )  # fmt: skip
 
 

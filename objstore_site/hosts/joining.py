@@ -21,6 +21,7 @@ from msgspec.structs import replace as replace_fields
 from objstore_core.base.config import Config
 from objstore_core.base.errors import ConfigurationError
 from objstore_core.base.io.files import replace_durably
+from objstore_features.switching import folders
 from objstore_site.failover import members, rotation, urls
 from objstore_site.failover import roster as rosters
 from objstore_site.failover.reports import read_view
@@ -50,6 +51,10 @@ def init(
     known = membership.read(config.home)
     if known and known.node:
         raise ConfigurationError("This host has already joined a cluster.")
+    if folders.state_in(config.home) not in (None, folders.State.CONVERTED):
+        raise ConfigurationError(
+            "Other hosts could not read MinIO's files. Run `objstore volume convert` first."
+        )
     made = Membership(
         address=network.own_address(address),
         zone=_zone(zone),

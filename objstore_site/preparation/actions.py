@@ -17,7 +17,7 @@ from objstore_core.base.errors import StoreError
 from objstore_site.embedded import postgres_failure
 from objstore_site.home.directory import Home
 from objstore_site.keys.export_format import DerivedKey
-from objstore_site.preparation import database_checks, drive_records, host
+from objstore_site.preparation import database_checks, drive_records, host, minio_volume
 from objstore_site.preparation.provisioning import Provisioning
 from objstore_site.schema import migrating
 from objstore_site.startup import channel, layouts, small_files
@@ -120,6 +120,7 @@ class Actions:
             case Step.FINISH_FOUNDING:
                 self._provisioning.finish_founding()
             case Step.DECLARE:
+                minio_volume.attach(facts, say, self._progress)
                 self._provisioning.declare()
             case _:
                 raise ValueError(f"{step} is a step of the runner.")

@@ -14,6 +14,8 @@ def create(name: str, actor: str) -> list[str]:
         return []
     except StoreError as error:
         return [f"The KMS key of kms.implied_key was not created. {error.message}"]
+    if key.provider == "secret":
+        return []
     keeper = "the store's master key" if key.provider == "local" else key.provider
     return [
         f"Created the KMS key {name}. It is protected by {keeper}, and not by a secret in"

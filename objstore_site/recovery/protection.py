@@ -80,7 +80,8 @@ _CHANGES = """
 SELECT tbl, op, key ->> 0, content, b.name, count(*) OVER ()
   FROM merged LEFT JOIN bucket b ON b.id = (content ->> 'bucket_id')::uuid
  WHERE tbl = ANY (%s) AND key ->> 0 NOT IN (
-    SELECT id::text FROM shared_version UNION SELECT id::text FROM shared_bucket)
+    SELECT id::text FROM shared_version UNION SELECT id::text FROM shared_bucket
+    UNION SELECT id::text FROM converted)
    AND (content ->> 'bucket_id' IN (SELECT id::text FROM shared_bucket)) IS NOT TRUE
  ORDER BY tbl, key LIMIT %s
 """
@@ -256,6 +257,9 @@ def _keep_storage(stage: Staged) -> None:
     for table in ("zone", "node", "drive"):
         stage.take(table)
         stage.require_placed(table)
+    stage.take("minio_volume")
+    stage.run("UPDATE minio_volume SET position = NULL")
+    stage.take("minio_release", "t.holder IN (SELECT id FROM converted)")
     locations.take_segments(stage, "t.id IN (SELECT id FROM segment)")
     locations.take_remote_copies(stage, "t.id IN (SELECT id FROM remote_copy)")
     stage.take(

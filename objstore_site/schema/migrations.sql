@@ -5114,7 +5114,7 @@ BEGIN
         DELETE FROM extent WHERE same(version_id, old.id);
         PERFORM add_extents(old.id, NULL, body -> 'extents');
     END IF;
-    IF moved.tiering ->> 'copy' IS NULL
+    IF moved.tiering ->> 'copy' IS NULL AND moved.tiering ->> 'source' IS NULL
        AND coalesce((old.encryption ->> 'stored_size')::bigint, old.size)
            <> (SELECT coalesce(sum(length), 0) FROM extent WHERE same(version_id, old.id)) THEN
         RAISE check_violation USING MESSAGE = format('the move would lose data of version %s', old.id);
@@ -5438,6 +5438,12 @@ CREATE INDEX "import_identity_tenant_id_9ecb6cac" ON "import_identity" ("tenant_
 -- migration replication.0006_destination_history
 ALTER TABLE "replication_link" ADD COLUMN "history" text DEFAULT '' NOT NULL;
 ALTER TABLE "replication_link" ADD COLUMN "probed" timestamp with time zone NULL;
+
+-- migration replication.0007_minio_volume
+CREATE TABLE "minio_volume" ("id" uuid NOT NULL PRIMARY KEY, "state" text NOT NULL, "drive_count" integer NOT NULL, "paths" jsonb NOT NULL, "problem" text NOT NULL, "activity" jsonb NOT NULL, "damaged" jsonb NOT NULL, "totals" jsonb NOT NULL, "report" jsonb NOT NULL, "kept" jsonb NOT NULL, "position" jsonb NULL, "converted_bytes" bigint NOT NULL, "created" timestamp with time zone DEFAULT (STATEMENT_TIMESTAMP()) NOT NULL);
+CREATE TABLE "minio_release" ("id" uuid NOT NULL PRIMARY KEY, "path" text COLLATE "C" NOT NULL, "label" text NOT NULL, "holder" uuid NULL);
+CREATE INDEX "minio_release_path" ON "minio_release" ("path");
+CREATE INDEX "minio_release_begun" ON "minio_release" ("id") WHERE "label" = '';
 
 -- migration sessions.0001_initial
 CREATE TABLE "django_session" ("session_key" varchar(40) NOT NULL PRIMARY KEY, "session_data" text NOT NULL, "expire_date" timestamp with time zone NOT NULL);

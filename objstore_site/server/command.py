@@ -38,6 +38,7 @@ from objstore_site.server import (
     flags,
     free_ports,
     layout,
+    minio_drives,
     sftp,
     survivors,
     volume,
@@ -118,22 +119,21 @@ def _configure(
     named = listed.directories if listed else directories.expand(volumes)
     # Not OBJSTORE_HOME: the image sets that to a directory outside the volume.
     given_home = preview_home(ours) if "OBJSTORE_HOME" in ours else None
+    switch = minio_drives.enter(named, given_home, arguments, minio, is_listed=bool(listed))
+    named = switch.directories
     if listed and not given_home:
+        listed.directories = named
         given_home = listed.default_home(preview(ours).home)
     homes[:] = [given_home] if given_home else [*(one / contents.HOME for one in named), *named]
     home, drives = directories.layout(named, given_home)
     homes[:] = [home]
     ours["OBJSTORE_HOME"] = RawValue(path_text(home), "the directory")
-    if is_filtered := shared_environment.should_filter(preview(ours)):
-        shared_environment.remove_foreign()
-    shared_environment.pass_on_prefixed()
-    apply_flags(ours)
-    ours.pop(CONFIG_VARIABLE, None)
+    is_filtered = _apply_own_flags(ours)
+    apply_flags(switch.defaults(minio))
     apply_flags(_translate(arguments, minio) | ours)
     responsive = probe.responsive(drives)
     recorded = location.newest([home, *responsive])
-    certificates = _require_certificate(arguments, recorded)
-    invocation = Invocation(command="server", drives=tuple(drives), certificates=certificates)
+    invocation = _invocation(arguments, drives, recorded)
     if listed:
         listed.configure(drives)
         if enter_volume is not None:
@@ -159,9 +159,32 @@ def _configure(
     is_home_lost = directories.any_formatted(responsive) and not config().nodes.key_file.exists()
     is_home_lost = is_home_lost and not (recorded and recorded.ignores_variables)
     volume.prepare(Home(home), buckets, is_filtered=is_filtered and not is_home_lost)
+    switch.save(home)
     if not drives or (arguments.erasure_coding and not facts.invocation.drives):
         layout.choose(config(), wants_erasure_coding=arguments.erasure_coding)
     return invocation
+
+
+def _apply_own_flags(ours: dict[str, RawValue]) -> bool:
+    """Returns whether the variables of other programs were removed first."""
+    if is_filtered := shared_environment.should_filter(preview(ours)):
+        shared_environment.remove_foreign()
+    shared_environment.pass_on_prefixed()
+    apply_flags(ours)
+    ours.pop(CONFIG_VARIABLE, None)
+    return is_filtered
+
+
+def _invocation(
+    arguments: argparse.Namespace, drives: Sequence[Path], recorded: location.Location | None
+) -> Invocation:
+    return Invocation(
+        command="server",
+        drives=tuple(drives),
+        certificates=_require_certificate(arguments, recorded),
+        accepted_unreadable=arguments.accept_unreadable,
+        ignores_minio_changes=arguments.minio_changes == "ignore",
+    )
 
 
 def _listed_host(

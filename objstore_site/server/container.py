@@ -17,7 +17,9 @@ from objstore_core.base.config import change_environment, environment, preview
 from objstore_core.base.errors import ConfigurationError
 from objstore_core.base.settings.flags import read_flags
 from objstore_core.base.settings.values import path_text
+from objstore_features.switching import folders
 from objstore_site import cli
+from objstore_site.home.drives import remembered_drives
 from objstore_site.server import container_user
 from objstore_site.server.container_user import IMAGE_HOME
 from objstore_site.system import temporary
@@ -52,6 +54,9 @@ def main() -> int:
         account = container_user.account_for(home)
         if home == IMAGE_HOME or arguments[:1] == ["run"]:
             container_user.hand_over(home, [], account)
+        if is_ours and arguments[:2] == ["volume", "convert"] and "--yes" in arguments:
+            drives = folders.minio_drives([home, *remembered_drives(home)])
+            container_user.hand_over_minio(drives, account)
         container_user.become(account)
     if not is_ours:
         os.execvp(program, [program, *arguments])
@@ -69,6 +74,8 @@ def _enter_volume(home: Path, drives: Sequence[Path]) -> None:
     mounted = {name: path.read_bytes() for name, path in paths.items() if path.is_file()}
     account = container_user.account_for(home)
     container_user.hand_over(home, drives, account)
+    if folders.state_in(home) is folders.State.CONVERTING:
+        container_user.hand_over_minio(folders.minio_drives([home, *drives]), account)
     container_user.become(account)
     for name, content in mounted.items():
         if not os.access(paths[name], os.R_OK):

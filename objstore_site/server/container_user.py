@@ -9,6 +9,7 @@ from collections.abc import Sequence
 from contextlib import suppress
 from pathlib import Path
 
+from objstore_core.base.names import is_bucket_name
 from objstore_site.home import contents, ownership
 from objstore_site.system.complaint import Complaint
 from objstore_site.system.privileges import Account
@@ -41,6 +42,18 @@ def hand_over(home: Path, drives: Sequence[Path], account: Account) -> None:
         with suppress(OSError):
             if path.lstat().st_uid != account.uid:
                 ownership.give_tree(path, account)
+
+
+def hand_over_minio(drives: Sequence[Path], account: Account) -> None:
+    """For a conversion: deleting MinIO's files needs their directories."""
+    for drive in drives:
+        for path, names, _, directory in os.fwalk(drive):
+            if Path(path) == drive:
+                names[:] = [name for name in names if is_bucket_name(name)]
+            else:
+                with suppress(OSError):  # the conversion reports it
+                    if os.fstat(directory).st_uid != account.uid:
+                        os.fchown(directory, account.uid, -1)
 
 
 def become(account: Account) -> None:

@@ -9,6 +9,7 @@ from collections.abc import Mapping, Sequence
 from itertools import chain
 from pathlib import Path
 
+from objstore_features.switching.folders import HIDDEN, MINIO_SYSTEM
 from objstore_site.home import contents, location
 from objstore_site.server import survivors
 from objstore_site.system.complaint import Complaint
@@ -72,7 +73,9 @@ def layout(directories: Sequence[Path], home: Path | None) -> tuple[Path, list[P
         raise Complaint(f"{failed[0]} cannot be used: {probe.describe(failures[failed[0]])}.")
     for directory in homes:
         for place in (directory, *directory.parents):
-            if os.path.lexists(place / ".minio.sys"):
+            if os.path.lexists(place / MINIO_SYSTEM) and not directory.is_relative_to(
+                place / HIDDEN
+            ):
                 raise _minio_refusal(place)
     first = directories[0]
     is_one_of_several = formatted or first / _DRIVE in failures or os.path.exists(first / _DRIVE)
@@ -179,7 +182,7 @@ def _require_unused(directory: Path, *, allows_remains: bool = False) -> None:
 
 def _minio_refusal(place: Path) -> Complaint:
     return Complaint(
-        f"{place} holds MinIO's data, which objstore cannot read. Nothing was changed."
-        " Start with an empty directory, and copy from the running MinIO with"
-        " `objstore import REMOTE` (docs/how-to/import.md)."
+        f"{place} holds MinIO's data. Nothing was changed. To serve it, name the directories"
+        " that MinIO ran on. Otherwise start with an empty directory, and copy from the running"
+        " MinIO with `objstore import REMOTE` (docs/how-to/import.md)."
     )

@@ -56,6 +56,23 @@ def build_parser() -> argparse.ArgumentParser:
         action="store_true",
         help="Keep twelve drives in a single DIR instead of one, so that damage is repaired.",
     )
+    add(
+        "--dry-run",
+        action="store_true",
+        help="Only report what a start on MinIO's drives would do.",
+    )
+    add(
+        "--accept-unreadable",
+        type=int,
+        default=0,
+        metavar="COUNT",
+        help="Start on MinIO's drives although up to so many versions cannot be read.",
+    )
+    add(
+        "--minio-changes",
+        choices=("use", "ignore"),
+        help="If MinIO has written since the switch: switch again, or go on without its changes.",
+    )
     add("--rejoin", metavar="NAME", help="Let this emptied host take the address of a removed one.")
     add("--config-dir", "-C", type=Path, help="Its subdirectory certs is the default --certs-dir.")
     add(

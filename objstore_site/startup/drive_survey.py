@@ -11,6 +11,7 @@ from importlib import import_module
 from pathlib import Path
 
 from objstore_core.base.config import Config
+from objstore_features.switching.folders import HIDDEN
 from objstore_site.home import contents, location, membership
 from objstore_site.home.location import Location
 from objstore_site.startup import copies, database_files, layouts
@@ -92,6 +93,7 @@ def _inspect(
         is_named = path in (given or layout.named) and path not in errors
         if is_named and (not is_known or os.path.isdir(path)):
             named = path.parent if path.name == contents.DRIVE else path
+            named = named.parent if named.name == HIDDEN else named
             drive = replace(drive, warning=system_disk.warning(named))
         drives.append(replace(drive, was_used=is_known or before is not None))
     return drives, recorded

@@ -19,6 +19,9 @@ class Invocation:
     drives: tuple[Path, ...] = ()
     # The directory from which `objstore server` took its certificate.
     certificates: str = ""
+    # What the operator accepts of MinIO's volume.
+    accepted_unreadable: int = 0
+    ignores_minio_changes: bool = False
 
 
 @dataclass(frozen=True, kw_only=True)

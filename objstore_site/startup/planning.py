@@ -41,7 +41,7 @@ class Step(Enum):
     SAVE = "Record the store's location, and update the copies of its keys."
     AWAIT_HOSTS = "Wait until all listed hosts have joined the new cluster."
     FINISH_FOUNDING = "Choose the default storage policy for the drives of all hosts."
-    DECLARE = "Create the default buckets and apply the declaration file, if any."
+    DECLARE = "Take in MinIO's volume, the default buckets and the declaration file, if any."
     WAIT_FOR_DRIVE = "Serve nothing until a drive appears, and then start again."
 
 

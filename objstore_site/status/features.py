@@ -4,6 +4,7 @@ from __future__ import annotations
 
 from collections.abc import Iterator
 from datetime import timedelta
+from importlib import import_module
 
 from django.db.models import OuterRef, Subquery
 
@@ -18,7 +19,7 @@ from objstore_features.health.problems import Problem, State, subject_of
 from objstore_features.identity import status as identity_status
 from objstore_features.namespace import membership
 from objstore_features.namespace import status as namespace_status
-from objstore_features.replication.models import Link, Transfer
+from objstore_features.replication.models import Link, MinioVolume, Transfer
 
 _FULL_SOON = timedelta(days=30)
 # The same as in the alert ObjstoreReplicationLag.
@@ -26,7 +27,7 @@ _MAX_LAG = timedelta(minutes=15)
 
 
 def problems() -> list[Problem]:
-    return [*_forecast(), *_jobs(), *_replication(), *_outside(), *_cells()]
+    return [*_forecast(), *_jobs(), *_replication(), *_outside(), *_cells(), *_minio()]
 
 
 def _warning(code: str, text: str, fix: str = "", subject: str = "") -> Problem:
@@ -86,3 +87,8 @@ def _cells() -> Iterator[Problem]:
     if (here := membership.load()) is not None:
         for text in namespace_status.problems(here):
             yield _warning("cells", text, subject=subject_of(text))
+
+
+def _minio() -> Iterator[Problem]:
+    if row := MinioVolume.objects.first():
+        yield from import_module("objstore_site.status.minio_volume").problems(row)

@@ -32,6 +32,10 @@ _WIDEST = """
 SELECT storage_policy, max(cardinality(array_remove(drives, 0))) FROM segment
  WHERE state <> 'dead' AND drives && %s::integer[] GROUP BY 1
 """
+_WITH_MINIO_DATA = """
+SELECT root FROM minio_volume v, jsonb_array_elements_text(paths) root, drive d
+ WHERE v.state <> 'converted' AND d.id = ANY (%s) AND starts_with(d.path, root || '/')
+"""
 # Whether anything asks for this policy by name, so that its data would not follow the default.
 _IS_CHOSEN = """
 SELECT EXISTS (SELECT FROM bucket WHERE storage_policy = %(name)s AND follows_default IS NOT TRUE)
@@ -54,6 +58,10 @@ def start(drives: Iterable[Drive], *, actor: str) -> list[Job]:
     chosen = Drive.objects.filter(pk__in=ids)
     if removed := chosen.filter(state=Drive.State.REMOVED).first():
         raise InvalidRequest(f"Drive {removed.pk} is removed already.")
+    if root := statements.one(_WITH_MINIO_DATA, ids):
+        raise InvalidRequest(
+            f"A drain would leave MinIO's data in {root}. Run `objstore volume convert` first."
+        )
     _require_other_drives(ids)
     chosen.update(draining=True, drained_at=None)
     chosen.filter(state=Drive.State.ACTIVE).update(state=Drive.State.DRAINING)

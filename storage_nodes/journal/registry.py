@@ -148,6 +148,8 @@ TABLES = (
     Table("remote_copy", ignore=("checked",)),
     Table("remote"),
     Table("import_identity", secret=("fingerprint",)),
+    Table("minio_volume", ignore=("position", "converted_bytes")),
+    Table("minio_release", "audit"),
     Table("replication_link", ignore=("last_error", "report", "probed")),
     Table("replication_plain_replica"),
     Table("replication_selection"),

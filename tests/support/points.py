@@ -24,7 +24,7 @@ def registered() -> dict[str, str]:
     return {
         name: one.point
         for name, one in failpoints.registry().items()
-        if one.point not in ("keys", "move")
+        if one.point not in ("keys", "move", "switch")
     }
 
 

@@ -30,7 +30,7 @@ from objects.values.draft import Draft
 from objects.values.tier_state import Placement, Tiering
 from objstore_core.base import clock
 from objstore_core.base.errors import PreconditionFailed
-from objstore_core.jobs.catalogue import REENCODE, RESTORE, TRANSITION, Family
+from objstore_core.jobs.catalogue import CONVERT, REENCODE, RESTORE, TRANSITION, Family
 from storage_nodes.policy import policy as policy_named
 
 # The most that one step writes to the drives, in blobs. From a slow tier it takes fewer.
@@ -193,6 +193,15 @@ async def reencode(store: Store, found: Found) -> Result:
     return await _store_locally(store, REENCODE, found, placement, None)
 
 
+async def convert(store: Store, found: Found, policy: str) -> Result:
+    """Copy a version from MinIO's volume to the drives."""
+    _, version = subject(found)
+    if version.tiering.source is None:
+        return Result.UNCHANGED
+    placement = Placement(version.storage_class, policy, version.tiering)
+    return await _store_locally(store, CONVERT, found, placement, None)
+
+
 async def commit(
     store: Store,
     found: Found,
@@ -235,7 +244,7 @@ async def _store_remotely(
     copy = await copies.write_step(store, found, tier_name)
     if copy is None:
         return Result.UNFINISHED
-    state = placement.tiering._replace(copy=str(copy.id))
+    state = placement.tiering.without_source()._replace(copy=str(copy.id))
     placement = placement._replace(tiering=state)
     try:
         return await commit(store, found, placement, event, drops_local=not state.is_local)
@@ -248,6 +257,7 @@ async def _store_locally(
     store: Store, job: Family, found: Found, placement: Placement, event: str | None
 ) -> Result:
     _, version = subject(found)
+    placement = placement._replace(tiering=placement.tiering.without_source())
     if is_on_drives(version) and version.storage_policy == placement.storage_policy:
         return await commit(store, found, _with_expiry(job, placement), event)
     step_bytes = remote.CHUNK_BYTES * (STEP_CHUNKS if is_on_drives(version) else 1)
@@ -292,7 +302,8 @@ async def _take(
             body, Draft(), policy=placement.storage_policy, ack=bucket.ack, name=version.id
         )
     try:
-        if not policy_named(placement.storage_policy).parity:  # nothing could repair it later
+        # Nothing could repair it later.
+        if version.tiering.source or not policy_named(placement.storage_policy).parity:
             await taken.read_back()
     except BaseException:
         taken.close()

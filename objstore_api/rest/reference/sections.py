@@ -49,7 +49,11 @@ SECTIONS = (
     ),
     Section("Integrations", "The outside services that a tenant may use.", "integrations"),
     Section("Events", "Bucket notifications and their targets.", "events bucket_notifications"),
-    Section("Replication and import", "Copy to and from other servers.", "replication remotes"),
+    Section(
+        "Replication and import",
+        "Copy to and from other servers.",
+        "replication remotes minio_volume",
+    ),
     Section("CDNs", "Attach buckets to caches, and purge them.", "cdn"),
     Section("Storage classes", "Local and remote tiers, and archived objects.", "tiers"),
     Section(

@@ -360,7 +360,8 @@ class Encryption:
 @dataclass(frozen=True, kw_only=True)
 class Kms:
     """Providers of the keys that protect encrypted objects."""
-    provider: str = setting("local", "Provider of new keys: `local`, `vault` or `pkcs11`.", kind=text.one_of("local", "vault", "pkcs11"))
+    provider: str = setting("local", "Provider of new keys: `local`, `secret`, `vault` or `pkcs11`.", kind=text.one_of("local", "secret", "vault", "pkcs11"))
+    secret: str = setting("", "What the provider `secret` derives its keys from. `objstore server` takes it from `MINIO_KMS_SECRET_KEY`.")
     implied_key: str = setting("", "Key for SSE-KMS requests if neither they nor the bucket name one. A start creates it for all tenants. `objstore server` takes the name from `MINIO_KMS_SECRET_KEY`.")
     timeout_s: float = setting("5", "How long a request waits for a provider before it fails with 503.", kind=text.positive_number)
     vault_url: str = setting("", "Vault's address, such as `https://vault.example.org:8200`.", kind=text.origin)

@@ -7,7 +7,8 @@ from importlib import import_module
 from typing import Protocol
 
 LOCAL = "local"
-PROVIDERS = (LOCAL, "vault", "pkcs11")
+SECRET = "secret"
+PROVIDERS = (LOCAL, SECRET, "vault", "pkcs11")
 
 
 class ProviderError(Exception):

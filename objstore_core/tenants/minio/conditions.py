@@ -65,6 +65,8 @@ def _equivalent(operator: str, key: str, given: object) -> Conditions:
     if key.lower() == "s3:x-amz-copy-source":
         # MinIO compares the header as it is sent, and its SDKs begin it with a slash.
         values = [one.removeprefix("/") if isinstance(one, str) else one for one in values]
+    if key.lower() == "s3:versionid" and any("-" in str(one) for one in values):
+        raise ValueError(f"{key} names a version by its id at MinIO")
     written = {operator: {key: values}}
     (condition,) = parse_conditions(written, variables=True)
     if problem := next(variables.of_statement({"Condition": written}), None):

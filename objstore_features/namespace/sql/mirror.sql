@@ -94,7 +94,7 @@ CREATE OR REPLACE FUNCTION mirror_amend(old version, wanted jsonb) RETURNS integ
 DECLARE
     new version;
 BEGIN
-    IF wanted ? 'tiering' AND old.tiering ? 'copy' THEN
+    IF wanted ? 'tiering' AND old.tiering ?| '{copy, source}' THEN
         wanted := wanted - '{storage_class, tiering}'::text[];  -- it has been archived meanwhile
     ELSIF wanted ? 'storage_class' AND NOT wanted ? 'tiering' THEN
         wanted := wanted - 'storage_class' || jsonb_build_object('tiering',

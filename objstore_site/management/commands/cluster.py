@@ -16,6 +16,8 @@ from objstore_core.base.config import config
 from objstore_core.django_helpers.commands import ACTOR, Answer, NounCommand, Options
 from objstore_core.jobs.progress_bar import wait_with_progress
 from objstore_core.tenants import audit
+from objstore_features.replication.models import MinioVolume
+from objstore_features.switching import releases
 from objstore_site.failover import selection
 from objstore_site.failover.site import Site
 from objstore_site.home import location, membership
@@ -170,8 +172,11 @@ class Command(NounCommand):
         """The drives, and then the remote tiers."""
         tiers, is_partial = remote_names(), options["drive"] or options["segment"]
         found: dict[str, Any] = {"whole": True}
+        has_minio = (
+            not options["tier"] and MinioVolume.objects.exists() and releases.is_any_needed()
+        )
         if options["tier"] is None:
-            if is_partial or options["no_remote"] or not tiers:
+            if is_partial or options["no_remote"] or not (tiers or has_minio):
                 return self._verify_drives(options)
             found = cast(dict[str, Any], self._verify_drives({**options, "json": True}))
         elif is_partial:
@@ -184,6 +189,9 @@ class Command(NounCommand):
                 repair=not options["no_repair"],
                 bytes_per_s=options["rate"] and options["rate"] * 1e6,
             )
+            if has_minio:
+                minio = import_module("objstore_features.switching.verification")
+                minio.verify(remote, options["rate"] and options["rate"] * 1e6)
         except KeyboardInterrupt:
             raise CommandError("Interrupted before all remote copies were read.") from None
         if not remote.is_whole:

@@ -8,7 +8,8 @@ NOT_OF_THE_OBJECT = (
     "accept-ranges", "content-length", "content-security-policy", "date", "etag", "last-modified",
     "server", "strict-transport-security", "vary", "x-amz-id-2", "x-amz-request-id",
     "x-amz-tagging-count", "x-amz-version-id", "x-content-type-options", "x-ratelimit-",
-    "x-minio-compressed", "x-xss-protection",
+    "x-minio-compressed", "x-xss-protection", "x-objstore-", "surrogate-control",
+    "cdn-cache-control", "x-accel-expires",
 )  # fmt: skip
 
 
@@ -37,7 +38,7 @@ def _version(s3, bucket, entry):
     try:
         answer = s3.get_object(**where, ChecksumMode="ENABLED")
     except ClientError as error:
-        if "Server Side Encryption" not in str(error):
+        if "Server Side Encryption" not in str(error) and "only its client" not in str(error):
             raise
         return shown | {"unreadable": "sse-c"}
     headers = answer["ResponseMetadata"]["HTTPHeaders"]

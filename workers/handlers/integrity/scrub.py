@@ -78,7 +78,7 @@ def scrub(subject: str, cursor: Any, context: Context) -> Iterator[Step]:
     limit = RateLimit(max(settings.scrub_rate, 3 * cursor["cost"] / settings.scrub_period_s))
     for row in layouts.walk(cursor["after"], *selection):
         undecided = cursor.get("undecided", [])
-        if not _scrub_segment(row, here) and len(undecided) < _MAX_UNDECIDED:
+        if not scrub_segment(row, here) and len(undecided) < _MAX_UNDECIDED:
             cursor = cursor | {"undecided": [*undecided, str(row.id)]}
         done = cursor["done"] + 1
         cursor = cursor | {"after": str(row.id), "done": done}
@@ -129,7 +129,7 @@ def _selection(subject: str, *, full: bool) -> tuple[Any, ...]:
     )
 
 
-def _scrub_segment(row: SegmentRow, here: Storage) -> bool:
+def scrub_segment(row: SegmentRow, here: Storage) -> bool:
     """False if it is undecided whether the segment has lost data."""
     expected = Expected(
         policy=row.policy,

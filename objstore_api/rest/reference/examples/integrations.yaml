@@ -3,6 +3,7 @@ requests:
   post_event_target_trial: {kind: webhook, url: "https://app.example.com/hooks/storage"}
   post_remote_trial: {existing: eu, endpoint: "https://eu.example.com"}
   post_notification_trial: {existing: phone}
+  post_minio_volume_convert: {end_way_back: true}
   post_notification_address_list: {name: phone, url: "ntfys://ntfy.example.com/my-store"}
   post_cdn_trial: {existing: edge, urls: ["https://edge-2.example.com"]}
   post_storage_class_trial: {backend: filesystem, option_changes: {location: /mnt/archive}}

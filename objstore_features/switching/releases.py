@@ -1,0 +1,40 @@
+"""The evidence that the store no longer needs a version on MinIO's volume.
+
+A missing row is no evidence, so a trigger records when the last row that names such a version is
+deleted or gets data of its own. Only a store on such a volume has the trigger and its index.
+"""
+
+from __future__ import annotations
+
+from django.db import transaction
+
+from objstore_core.django_helpers import statements
+
+# SQL over `version`.
+HAS_SOURCE = "tiering ? 'source'"
+_INSTALL = f"""
+SET LOCAL statement_timeout = 0;
+CREATE INDEX IF NOT EXISTS version_source ON version ((tiering ->> 'source')) WHERE {HAS_SOURCE};
+CREATE OR REPLACE TRIGGER release_source AFTER DELETE OR UPDATE OF tiering ON version
+    FOR EACH ROW WHEN (OLD.{HAS_SOURCE}) EXECUTE FUNCTION release_source()
+"""
+
+
+@transaction.atomic
+def install() -> None:
+    """A rebuilt database needs this again."""
+    if not statements.one("SELECT true FROM pg_trigger WHERE tgname = 'release_source'"):
+        statements.changed(_INSTALL)
+
+
+def is_any_needed() -> bool:
+    """Whether some version has its bytes on MinIO's volume."""
+    first = f"SELECT true FROM version WHERE {HAS_SOURCE} ORDER BY tiering ->> 'source' LIMIT 1"
+    return bool(statements.one(first))
+
+
+def still_needed(paths: list[str]) -> list[str]:
+    """Those of these keys of the volume that hold the bytes of some version."""
+    source = "tiering ->> 'source'"
+    query = f"SELECT DISTINCT {source} FROM version WHERE {HAS_SOURCE} AND {source} = ANY (%s)"
+    return sorted(path for (path,) in statements.rows(query, paths)) if paths else []

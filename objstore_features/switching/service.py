@@ -1,0 +1,73 @@
+"""The state of the switch for commands, the REST API and status, and the request to convert."""
+
+from __future__ import annotations
+
+from functools import partial
+from typing import Any
+
+from django.db import transaction
+
+from objstore_core.base.errors import InvalidRequest, NoSuchEntity
+from objstore_core.base.io import deadline
+from objstore_core.jobs.catalogue import CONVERT
+from objstore_core.jobs.enqueue import enqueue
+from objstore_core.jobs.models import Job
+from objstore_core.tenants import audit
+from objstore_features.replication.models import MinioVolume
+from objstore_features.switching import folders
+from objstore_features.switching.folders import State
+
+CONSEQUENCE = (
+    "Converting ends the way back to MinIO: its files are deleted as their copies are verified."
+)
+HAS_RUN = "MinIO has run on the volume since this store started."
+STOP_MINIO = "Stop it, and restart the store, which then checks what MinIO has written."
+
+
+def find() -> MinioVolume:
+    if (row := MinioVolume.objects.first()) is None:
+        raise NoSuchEntity("This store was not started on a volume of MinIO.")
+    return row
+
+
+def present_activity(row: MinioVolume) -> list[int]:
+    """`folders.activity`, without the drives that hang."""
+    found: list[int] = []
+    for path in row.paths:
+        try:
+            found += deadline.call(path, partial(folders.activity, [path]), timeout_s=2.0)
+        except deadline.Expired:
+            continue
+    return found
+
+
+def describe() -> dict[str, Any]:
+    """The keys are an interface."""
+    row, job = find(), Job.objects.filter(family=CONVERT.name).first()
+    totals = {name: row.totals.get(name, 0) for name in ("buckets", "versions", "size_bytes")}
+    reports = (row.report, row.kept)
+    return {
+        "state": row.state,
+        "drives": row.paths,
+        "switched": row.created,
+        **totals,
+        "converted_bytes": min(row.converted_bytes, totals["size_bytes"]),
+        "waiting_for": job.last_error if job else "",
+        "problems": {
+            name: count for one in reports for name, count in one.get("problems", {}).items()
+        },
+        "findings": [finding for one in reports for finding in one.get("findings", ())],
+    }
+
+
+def convert(*, actor: str) -> None:
+    """Queue the conversion. Repeating it tries the keys that were kept."""
+    row = find()
+    if row.state == State.READING or row.problem:
+        raise InvalidRequest(f"The volume cannot be converted now. {row.problem}".strip())
+    if row.state == State.SERVING and not set(present_activity(row)) <= set(row.activity):
+        raise InvalidRequest(f"{HAS_RUN} {STOP_MINIO}")
+    with transaction.atomic():
+        MinioVolume.objects.update(state=State.CONVERTING)
+        enqueue(CONVERT)
+        audit.record(actor, "volume.convert", str(row.id))

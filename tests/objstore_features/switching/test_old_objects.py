@@ -1,0 +1,166 @@
+"""The intake, reads and the conversion's evidence, on a database with drives in memory."""
+
+import shutil
+
+import pytest
+
+from objects import blocking
+from objects.engine import reading
+from objects.services.tiers import control, moves
+from objects.services.versions.rename import rename
+from objstore_core.base import config as configuration
+from objstore_core.base.errors import DataLost, KMSUnavailableException
+from objstore_core.base.io import bridge
+from objstore_core.base.ranges import ByteRange
+from objstore_core.django_helpers import statements
+from objstore_core.jobs.step import NotYet
+from objstore_core.tenants.models import AccessKey
+from objstore_features.replication.models import MinioVolume
+from objstore_features.switching import reading as source_reading
+from objstore_features.switching import service
+from objstore_features.switching.starting import Start
+from objstore_site.status import minio_volume
+from tests.support import session
+from tests.support.minio_history.server import SECRET_KEY
+from tests.support.namespace import Namespace, acting, drained, new_tenant, store_in_memory
+from tests.support.older_pages import silently
+from workers.helpers import conversion, conversion_checks
+
+KEPT = ("blocks", "headers", "kms", "sse-c")
+
+
+@pytest.fixture
+def switch(django_db_blocker, drives, tmp_path, monkeypatch):
+    """Takes in a part of the volume, and returns its bucket `plain`."""
+    for folder in (one for drive in drives for one in (drive / "plain").iterdir()):
+        if folder.name not in KEPT:
+            shutil.rmtree(folder)
+    monkeypatch.setattr(source_reading, "_shared", source_reading._Shared())
+    monkeypatch.setattr(conversion, "wait_if_held", lambda: None)
+    monkeypatch.setattr(conversion_checks, "room_bytes", lambda: 1 << 40)
+    monkeypatch.setattr(conversion_checks, "until_safe", lambda *_: iter(()))
+    monkeypatch.setattr("objstore_features.switching.folders.record_state", lambda *_: None)
+    name, secret = SECRET_KEY.split(":")
+    with session.current().fresh_database(django_db_blocker):
+        opened = store_in_memory()
+        store, segments = bridge.run(opened.__aenter__())
+        monkeypatch.setattr(blocking, "store", lambda: store)
+        created = bridge.run(new_tenant(store))
+
+        def start():
+            Start(drives=drives, accepted_unreadable=1, say=print, progress=print).run()
+            return Namespace(store, segments, created.access_key, "plain")
+
+        kms = {"implied_key": name, "secret": secret, "provider": "secret"}
+        with configuration.override(cluster={"tenant": created.tenant.name}, kms=kms):
+            yield start
+        bridge.run(opened.__aexit__(None, None, None))
+
+
+def read(space, key, part=None):
+    async def whole():
+        found = await space.look(key)
+        return await drained(await reading.open_version(space.store, found.version, part))
+
+    return bridge.run(whole())
+
+
+def convert(drives):
+    """The keys that MinIO's volume still has afterwards."""
+    service.convert(actor="test")
+    list(conversion.run(None))
+    return {path.parent.name for path in drives[0].glob("[!.]*/**/xl.meta")}
+
+
+def codes():
+    return {one.code for one in minio_volume.problems(MinioVolume.objects.get())}
+
+
+def test_ranges_of_an_encrypted_upload_are_the_same_before_and_after(switch, drives):
+    space, key = switch(), "kms/gaps.txt"
+    whole = read(space, key)
+    for start, stop in ((0, 1), (65_535, 65_537), (70_000, 3 << 20), ((9 << 20) - 1, len(whole))):
+        assert read(space, key, ByteRange(start, stop)) == whole[start:stop]
+
+    assert convert(drives) == {"sse-c"}
+
+    assert read(space, key) == whole
+    with configuration.override(kms={"secret": "x" * 44}), pytest.raises(KMSUnavailableException):
+        read(space, key)
+
+
+def test_files_go_for_a_recorded_delete_but_not_for_a_missing_row(switch, drives):
+    space = switch()
+    bridge.run(space.delete("headers"))
+    bridge.run(space.delete("sse-c"))
+    bridge.run(space.put("kms/1001", b"replaced"))
+    bridge.run(rename(space.store, *acting(bridge.run(space.look())), "kms/SHA1", "renamed"))
+    silently("DELETE FROM version WHERE key IN ('blocks', 'renamed')")
+
+    assert convert(drives) == {"blocks", "SHA1", "sse-c"}
+    assert service.describe()["problems"]["kept"] == 3
+
+
+def test_a_renamed_or_archived_version_and_a_running_download_outlive_the_files(
+    switch, drives, tmp_path
+):
+    space = switch()
+    expected = {key: read(space, key) for key in ("blocks", "kms/1001", "kms/parts.txt")}
+    control.add("GLACIER", backend="filesystem", options={"location": str(tmp_path)}, actor="test")
+    found = bridge.run(space.look("kms/1001"))
+    queued = moves.placement_of(found.version)._replace(
+        tiering=found.version.tiering._replace(target="GLACIER")
+    )
+    bridge.run(moves.commit(space.store, found, queued, None))
+    assert bridge.run(moves.transition(space.store, bridge.run(space.look("kms/1001"))))
+    bridge.run(rename(space.store, *acting(found), "blocks", "renamed"))
+    download = bridge.run(
+        reading.open_version(space.store, bridge.run(space.look("kms/parts.txt")).version)
+    )
+
+    assert convert(drives) == {"sse-c"}
+
+    assert read(space, "renamed") == expected["blocks"]
+    assert read(space, "kms/1001") == expected["kms/1001"]
+    assert bridge.run(drained(download)) == expected["kms/parts.txt"]
+    assert codes() == {"minio-unreadable"}
+
+
+def test_damage_fails_the_read_reaches_status_and_keeps_the_files(switch, drives):
+    space = switch()
+    for drive in drives[1:]:
+        with next(drive.glob("plain/blocks/*/part.1")).open("r+b") as shard:
+            shard.write(b"noise")
+
+    with pytest.raises(DataLost, match="1 of the 2 intact shards"):
+        read(space, "blocks")
+
+    assert "minio-damaged" in codes()
+    assert convert(drives) == {"blocks", "sse-c"}
+
+
+def test_nothing_is_deleted_once_minio_runs_again(switch, drives, monkeypatch):
+    switch()
+    starting = (drives[0] / ".minio.sys/tmp/probe").touch
+    monkeypatch.setattr(conversion_checks, "until_safe", lambda *_: [starting()])
+
+    with pytest.raises(NotYet, match="MinIO has run"):
+        convert(drives)
+
+    assert (drives[0] / "locked/later/xl.meta").exists()
+
+
+@pytest.mark.parametrize(
+    "document",
+    ["policies/long/policy.json", "groups/staff/members.json", "policydb/groups/staff.json"],
+)
+def test_whoever_may_have_lost_a_deny_gets_no_rights(switch, drives, document):
+    for drive in drives:
+        (drive / ".minio.sys/config/iam" / document / "xl.meta").write_bytes(b"noise")
+
+    switch()
+
+    user = AccessKey.objects.get(pk="alice").user
+    assert not user.attached_policies
+    assert statements.rows("SELECT FROM iam_membership") == []
+    assert "minio-left-out" in codes()
