@@ -20,6 +20,8 @@ from objstore_features.switching.folders import State
 CONSEQUENCE = (
     "Converting ends the way back to MinIO: its files are deleted as their copies are verified."
 )
+# Findings of a conversion: files that stay for good, and keys that another pass can convert.
+KEPT, FAILED = "kept", "failed"
 HAS_RUN = "MinIO has run on the volume since this store started."
 STOP_MINIO = "Stop it, and restart the store, which then checks what MinIO has written."
 
@@ -46,6 +48,8 @@ def describe() -> dict[str, Any]:
     row, job = find(), Job.objects.filter(family=CONVERT.name).first()
     totals = {name: row.totals.get(name, 0) for name in ("buckets", "versions", "size_bytes")}
     reports = (row.report, row.kept)
+    if row.state == State.CONVERTED and KEPT not in row.kept.get("problems", {}):
+        row.converted_bytes = totals["size_bytes"]  # the journal does not keep the count
     return {
         "state": row.state,
         "drives": row.paths,
@@ -67,6 +71,8 @@ def convert(*, actor: str) -> None:
         raise InvalidRequest(f"The volume cannot be converted now. {row.problem}".strip())
     if row.state == State.SERVING and not set(present_activity(row)) <= set(row.activity):
         raise InvalidRequest(f"{HAS_RUN} {STOP_MINIO}")
+    if row.state == State.CONVERTED and 2 * len(present_activity(row)) < row.drive_count:
+        raise InvalidRequest("The volume is converted, and MinIO's files are no longer here.")
     with transaction.atomic():
         MinioVolume.objects.update(state=State.CONVERTING)
         enqueue(CONVERT)

@@ -34,13 +34,12 @@ from objstore_features.replication.models import MinioRelease, MinioVolume
 from objstore_features.switching import folders, redundancy, releases, removal, survey, versions
 from objstore_features.switching.folders import State
 from objstore_features.switching.opening import opened
+from objstore_features.switching.service import FAILED, KEPT
 from workers.helpers import conversion_checks, lanes, moving
 from workers.helpers.conversion_checks import Scrub
 from workers.helpers.holding import wait_if_held
 
 ROUND_KEYS, ROUND_BYTES = 2000, 1 << 30
-# Kinds of finding: files that stay for good, and keys that another pass can convert.
-KEPT, FAILED = "kept", "failed"
 COPIED = failpoints.declare(
     "convert.copied", point="switch", doc="A round's keys have their copies."
 )

@@ -9,7 +9,7 @@ from objects.engine import reading
 from objects.services.tiers import control, moves
 from objects.services.versions.rename import rename
 from objstore_core.base import config as configuration
-from objstore_core.base.errors import DataLost, KMSUnavailableException
+from objstore_core.base.errors import DataLost, InvalidRequest, KMSUnavailableException
 from objstore_core.base.io import bridge
 from objstore_core.base.ranges import ByteRange
 from objstore_core.django_helpers import statements
@@ -164,3 +164,16 @@ def test_whoever_may_have_lost_a_deny_gets_no_rights(switch, drives, document):
     assert not user.attached_policies
     assert statements.rows("SELECT FROM iam_membership") == []
     assert "minio-left-out" in codes()
+
+
+def test_a_finished_conversion_stays_finished_without_minios_folders(switch, drives):
+    switch()
+    MinioVolume.objects.update(state="converted")  # as a rebuild leaves it
+    for drive in drives:
+        shutil.rmtree(drive / ".minio.sys")
+
+    with pytest.raises(InvalidRequest, match="is converted"):
+        service.convert(actor="test")
+
+    found = service.describe()
+    assert (found["state"], found["converted_bytes"]) == ("converted", found["size_bytes"])
