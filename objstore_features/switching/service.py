@@ -22,6 +22,8 @@ CONSEQUENCE = (
 )
 # Findings of a conversion: files that stay for good, and keys that another pass can convert.
 KEPT, FAILED = "kept", "failed"
+# One for each drive that the conversion had to leave out.
+ABSENT = "absent"
 HAS_RUN = "MinIO has run on the volume since this store started."
 STOP_MINIO = "Stop it, and restart the store, which then checks what MinIO has written."
 
@@ -34,10 +36,21 @@ def find() -> MinioVolume:
 
 def present_activity(row: MinioVolume) -> list[int]:
     """`folders.activity`, without the drives that hang."""
-    found: list[int] = []
+    return [second for seconds in _activity_by_path(row, 2.0).values() for second in seconds]
+
+
+def responsive_paths(row: MinioVolume) -> list[str]:
+    """The drives that do not hang. A sleeping disk gets the time to spin up."""
+    return list(_activity_by_path(row, 15.0))
+
+
+def _activity_by_path(row: MinioVolume, timeout_s: float) -> dict[str, list[int]]:
+    found = {}
     for path in row.paths:
         try:
-            found += deadline.call(path, partial(folders.activity, [path]), timeout_s=2.0)
+            found[path] = deadline.call(
+                path, partial(folders.activity, [path]), timeout_s=timeout_s
+            )
         except deadline.Expired:
             continue
     return found

@@ -21,7 +21,11 @@ def problems(row: MinioVolume) -> Iterator[Problem]:
         fix = "Upload them again, or delete them. `objstore cluster verify` lists all."
         yield Problem(State.DEGRADED, text, fix, "minio-damaged")
     if row.state == folders.State.CONVERTED:
-        if is_needed:
+        absent = row.kept.get("problems", {}).get(service.ABSENT)
+        if absent and absent > row.drive_count - len(service.present_activity(row)):
+            text = "A drive was missing during the conversion, and still has MinIO's files."
+            yield Problem(State.WARNING, text, "Run `objstore volume convert`.", "minio-converting")
+        elif is_needed:
             text = "Some objects cannot be read from MinIO's files, and were not converted."
             yield Problem(
                 State.WARNING, text, "Upload them again, or delete them.", "minio-unreadable"

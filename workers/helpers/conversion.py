@@ -25,7 +25,7 @@ from objstore_core.base.observability import metrics
 from objstore_core.base.wording import counted
 from objstore_core.jobs.catalogue import CONVERT
 from objstore_core.jobs.step import GiveUp, NotYet, Step
-from objstore_features.minio_volume.errors import VolumeRefused
+from objstore_features.minio_volume.errors import Reason, VolumeRefused
 from objstore_features.minio_volume.keys import Key
 from objstore_features.minio_volume.versions import Version
 from objstore_features.minio_volume.volume import Volume
@@ -34,7 +34,7 @@ from objstore_features.replication.models import MinioRelease, MinioVolume
 from objstore_features.switching import folders, redundancy, releases, removal, survey, versions
 from objstore_features.switching.folders import State
 from objstore_features.switching.opening import opened
-from objstore_features.switching.service import FAILED, KEPT
+from objstore_features.switching.service import ABSENT, FAILED, KEPT, responsive_paths
 from workers.helpers import conversion_checks, lanes, moving
 from workers.helpers.conversion_checks import Scrub
 from workers.helpers.holding import wait_if_held
@@ -69,7 +69,7 @@ def run(scrub: Scrub) -> Iterator[Step]:
         raise GiveUp("No conversion was requested with `objstore volume convert`.")
     releases.install()
     try:
-        with opened(row.paths) as volume:
+        with opened(responsive_paths(row)) as volume:
             folders.record_state(config().home, row.state)
             yield from _Conversion(row, volume, scrub).steps()
     except PermissionError as error:
@@ -87,6 +87,8 @@ class _Conversion:
         self._row, self._volume, self._scrub = row, volume, scrub
         self._newest_ns: int = row.totals["newest_ns"]
         self._report = Report(**row.kept) if row.position else Report()
+        for _ in volume.layout.missing_drives[self._report.problems.get(ABSENT, 0) :]:
+            self._report.add(ABSENT, detail="A drive was missing. If it returns, convert again.")
 
     def steps(self) -> Iterator[Step]:
         row = self._row
@@ -112,9 +114,9 @@ class _Conversion:
 
     def _require_exclusive(self) -> None:
         wait_if_held()
-        row = self._row
-        if folders.has_run(row.paths, row.activity):
-            row.activity = folders.activity(row.paths)
+        row, roots = self._row, [drive.root for drive in self._volume.layout.drives]
+        if folders.has_run(roots, row.activity):
+            row.activity = folders.activity(roots)
             row.save(update_fields=["activity"])
             raise NotYet("MinIO has run on the volume. Stop it.", after_s=folders.ALL_WRITES_S)
         quiet_s = clock.timestamp() - max(row.activity, default=0)
@@ -148,7 +150,7 @@ class _Conversion:
         self._require_exclusive()
         by_path = {versions.path_of(key): key for key in keys if not versions.is_stray(key)}
         verdicts = {
-            path: (KEPT, why)
+            path: (FAILED if _has_drive_error(key) else KEPT, why)
             for path, key in by_path.items()
             if (why := removal.obstacle(key, self._newest_ns))
         }
@@ -206,6 +208,10 @@ class _Conversion:
                         raise error
                 yield self._step()
         return failures
+
+
+def _has_drive_error(key: Key) -> bool:
+    return any(problem.reason is Reason.DRIVE_ERROR for problem in key.problems)
 
 
 def _holders(paths: list[str]) -> list[_Holder]:

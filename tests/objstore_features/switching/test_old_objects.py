@@ -10,10 +10,10 @@ from objects.services.tiers import control, moves
 from objects.services.versions.rename import rename
 from objstore_core.base import config as configuration
 from objstore_core.base.errors import DataLost, InvalidRequest, KMSUnavailableException
-from objstore_core.base.io import bridge
+from objstore_core.base.io import bridge, deadline
 from objstore_core.base.ranges import ByteRange
 from objstore_core.django_helpers import statements
-from objstore_core.jobs.step import NotYet
+from objstore_core.jobs.step import GiveUp, NotYet
 from objstore_core.tenants.models import AccessKey
 from objstore_features.replication.models import MinioVolume
 from objstore_features.switching import reading as source_reading
@@ -177,3 +177,32 @@ def test_a_finished_conversion_stays_finished_without_minios_folders(switch, dri
 
     found = service.describe()
     assert (found["state"], found["converted_bytes"]) == ("converted", found["size_bytes"])
+
+
+def test_a_hung_drive_is_left_out_and_reported_once_it_is_back(switch, drives, monkeypatch):
+    def call(name, work, real=deadline.call, **options):
+        if name == str(drives[0]):
+            raise deadline.Expired(name)
+        return real(name, work, **options)
+
+    switch()
+    with monkeypatch.context() as patch:
+        patch.setattr(deadline, "call", call)
+        assert convert(drives[1:]) == {"sse-c"}
+        assert "minio-converting" not in codes()
+
+    assert "minio-converting" in codes()
+    assert convert(drives) == {"sse-c"}
+    assert "minio-converting" not in codes()
+
+
+def test_an_error_of_the_drives_does_not_finish_the_conversion(switch, drives):
+    switch()
+    for record in (drive / "plain/blocks/xl.meta" for drive in drives):
+        record.unlink()
+        record.symlink_to(record)  # opening it fails
+
+    with pytest.raises(GiveUp, match="1 key could not"):
+        convert(drives)
+
+    assert service.describe()["state"] == "converting"
