@@ -18,6 +18,8 @@ from objstore_features.backup import catalog, reconcile
 from objstore_features.backup.catalog import time_text
 from objstore_features.backup.destinations.opening import find_backups, served_drives
 from objstore_features.backup.postgres import recovery
+from objstore_features.switching import folders
+from objstore_features.switching.folders import State
 from objstore_site.embedded.postgres_lock import DataDirectoryLock, in_use_message
 from objstore_site.home import database_path
 from objstore_site.home.directory import Home
@@ -34,6 +36,7 @@ ACCESS_WARNING = (
 )
 PROTECTION_STAYS = "Access, object locks and legal holds stay as they are now."
 ROLLS_FORWARD = "It is then rolled forward from the journal."
+_CONVERTED = "Objects of MinIO that were deleted before their conversion cannot be brought back."
 _AUDIT = "INSERT INTO audit (actor, action, subject, detail) VALUES (%s, 'backup.restore', %s, %s)"
 
 
@@ -193,6 +196,9 @@ def refuse_other_owner(path: Path) -> None:
 def describe_horizon(result: Restored) -> str:
     """How far back the drives' trash lets a restore go."""
     horizon = result.trash_reaches_back_to
+    is_converted = folders.state_in(config().home) in (State.CONVERTING, State.CONVERTED)
+    if horizon is None and is_converted:
+        return f"The drives have purged nothing from their trash. {_CONVERTED}"
     if horizon is None:
         return (
             "The drives have purged nothing from their trash, so they have the data for any time."
@@ -200,4 +206,4 @@ def describe_horizon(result: Restored) -> str:
     text = f"The drives' trash reaches back to {time_text(horizon)}."
     if result.restored_to < horizon:
         text += " The target is earlier, so some objects may be unreadable."
-    return text
+    return f"{text} {_CONVERTED}" if is_converted else text

@@ -16,6 +16,7 @@ from objstore_features.minio_volume.volume import open_volume
 from objstore_features.replication.formats.inventory import Report
 from objstore_features.switching import folders, redundancy, survey, versions
 from objstore_features.switching.configuration import Configuration
+from objstore_site.recovery import restore
 from objstore_site.server import flags, minio_drives
 from tests.support.minio_history import editing, writer
 from tests.support.minio_history.server import VARIABLES
@@ -136,3 +137,12 @@ def test_version_1_of_the_provider_secret_still_opens():
 
     with override(kms={"secret": golden["secret"]}):
         assert secret.unwrap(golden["reference"], golden["wrapped"]) == bytes(range(32))
+
+
+@pytest.mark.parametrize("state", ["serving", "converting", "converted"])
+def test_a_restore_promises_all_data_only_before_the_conversion(state, monkeypatch):
+    monkeypatch.setattr(folders, "state_in", lambda _: state)
+
+    text = restore.describe_horizon(SimpleNamespace(trash_reaches_back_to=None))
+
+    assert ("data for any time" in text) == (state == "serving")
