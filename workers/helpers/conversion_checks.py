@@ -75,7 +75,8 @@ def until_safe(parity: Mapping[UUID, int], scrub: Scrub) -> Iterator[None]:
                 elif layouts.segment(row.id) == row:
                     raise NotYet("waiting for the repair of new copies", after_s=_RETRY_S)
             yield
-        _pause(until, "new copies to be encoded")
+        if any((row.id, row.epoch) not in verified for row, _ in pending):
+            _pause(until, "new copies to be encoded")
     [last] = statements.rows(_LAST_CHANGE) or [("0", 0)]
     enqueue(JOURNAL)
     while not statements.one(_IS_JOURNALED, *last):
