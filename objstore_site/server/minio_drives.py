@@ -61,6 +61,7 @@ def enter(
     is_listed: bool,
 ) -> Switch:
     """Before the first start, check the whole volume. A dry run ends the process."""
+    named = _outside_hidden(named, home)
     usable = probe.responsive(named)
     plain = [one for one in usable if _has_store(one)]
     marked = [
@@ -75,12 +76,7 @@ def enter(
             raise Complaint("--dry-run needs the drives of a MinIO.")
         return Switch(list(named))
     switch = Switch([one if one in plain else one / HIDDEN for one in named], True)
-    inner = (
-        one / name
-        for one in (*plain, *(one / HIDDEN for one in marked))
-        for name in ("", contents.HOME)
-    )
-    homes = [home] if home else list(inner)
+    homes = _homes(home, [*plain, *(one / HIDDEN for one in marked)])
     state = next(filter(None, map(folders.state_in, homes)), None)
     if is_listed and (not has_store or state not in (None, State.CONVERTED)):
         raise Complaint(
@@ -102,6 +98,18 @@ def enter(
     elif drives:
         switch.variables = _in_child("variables", drives, minio)
     return switch
+
+
+def _outside_hidden(named: Sequence[Path], home: Path | None) -> Sequence[Path]:
+    """The start commands in a switched store's messages name its hidden folders."""
+    hidden = [one for one in named if one.name == HIDDEN]
+    if hidden and any(map(folders.state_in, _homes(home, probe.responsive(hidden)))):
+        return [one.parent if one in hidden else one for one in named]
+    return named
+
+
+def _homes(given: Path | None, directories: Sequence[Path]) -> list[Path]:
+    return [given] if given else [one / name for one in directories for name in ("", contents.HOME)]
 
 
 def _has_store(directory: Path) -> bool:

@@ -146,3 +146,17 @@ def test_a_restore_promises_all_data_only_before_the_conversion(state, monkeypat
     text = restore.describe_horizon(SimpleNamespace(trash_reaches_back_to=None))
 
     assert ("data for any time" in text) == (state == "serving")
+
+
+def test_a_start_that_names_the_hidden_folder_keeps_minios_settings(tmp_path, monkeypatch):
+    home, stored = tmp_path / folders.HIDDEN, {"MINIO_API_CORS_ALLOW_ORIGIN": "https://a.example"}
+    home.mkdir()
+    monkeypatch.setattr(minio_drives, "_has_store", lambda path: path == home)
+    folders.record_state(home, "serving")
+    minio_drives.Switch([], variables=stored).save(home)
+
+    found = minio_drives.enter(
+        [home], None, flags.build_parser().parse_args([]), {}, is_listed=False
+    )
+
+    assert found == minio_drives.Switch([home], True, stored)
