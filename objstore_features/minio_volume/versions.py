@@ -93,6 +93,11 @@ class Version:
         return sum(part.size_bytes for part in self.parts)
 
     @property
+    def stored_bytes(self) -> int:
+        """After compression and encryption, and before erasure coding."""
+        return self._entry.stored_bytes
+
+    @property
     def spare_shards(self) -> int:
         """How many more of the drives that record it could be lost."""
         return len({copy.shard for copy in self._candidate.copies}) - self.data_shards

@@ -9,13 +9,16 @@ from django.db import transaction
 
 from objstore_core.base.errors import InvalidRequest, NoSuchEntity
 from objstore_core.base.io import deadline
+from objstore_core.django_helpers import statements
 from objstore_core.jobs.catalogue import CONVERT
 from objstore_core.jobs.enqueue import enqueue
 from objstore_core.jobs.models import Job
 from objstore_core.tenants import audit
 from objstore_features.replication.models import MinioVolume
-from objstore_features.switching import folders
+from objstore_features.switching import folders, releases
 from objstore_features.switching.folders import State
+from storage_nodes.cluster.status_text import size_text
+from storage_nodes.policy import policy
 
 CONSEQUENCE = (
     "Converting ends the way back to MinIO: its files are deleted as their copies are verified."
@@ -26,6 +29,13 @@ KEPT, FAILED = "kept", "failed"
 ABSENT = "absent"
 HAS_RUN = "MinIO has run on the volume since this store started."
 STOP_MINIO = "Stop it, and restart the store, which then checks what MinIO has written."
+_FREE_BYTES = """
+SELECT sum(free_bytes + trash_bytes) FROM drive WHERE state = 'active' AND size_bytes > 0
+"""
+_TO_CONVERT = f"""
+SELECT b.storage_policy, sum(v.size)::bigint FROM version v JOIN bucket b ON b.id = v.bucket_id
+ WHERE v.{releases.HAS_SOURCE} GROUP BY 1
+"""
 
 
 def find() -> MinioVolume:
@@ -86,7 +96,32 @@ def convert(*, actor: str) -> None:
         raise InvalidRequest(f"{HAS_RUN} {STOP_MINIO}")
     if row.state == State.CONVERTED and 2 * len(present_activity(row)) < row.drive_count:
         raise InvalidRequest("The volume is converted, and MinIO's files are no longer here.")
+    if row.state == State.SERVING:
+        _require_room(row)
     with transaction.atomic():
         MinioVolume.objects.update(state=State.CONVERTING)
         enqueue(CONVERT)
         audit.record(actor, "volume.convert", str(row.id))
+
+
+def _require_room(row: MinioVolume) -> None:
+    """The way back must not end for a conversion that would fill the drives and then stop."""
+    if "raw_bytes" not in row.totals or (free := statements.one(_FREE_BYTES)) is None:
+        return
+    room = int(free) + row.totals["raw_bytes"]
+    # The versions are summed only if all of them, under the most costly policy, would not fit.
+    policies = statements.rows("SELECT DISTINCT storage_policy FROM bucket")
+    if all(_raw_bytes(name, row.totals["size_bytes"]) <= room for (name,) in policies):
+        return
+    with transaction.atomic():
+        statements.changed("SET LOCAL statement_timeout = 0")
+        needed = sum(_raw_bytes(*one) for one in statements.rows(_TO_CONVERT))
+    if needed > room:
+        raise InvalidRequest(
+            f"The copies would be larger than MinIO's files, and {size_text(needed - room)} would"
+            " not fit. Add drives, delete objects, or give the buckets a cheaper storage policy."
+        )
+
+
+def _raw_bytes(policy_name: str, size_bytes: int) -> int:
+    return size_bytes * policy(policy_name).width // policy(policy_name).needed

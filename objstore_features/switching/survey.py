@@ -21,6 +21,7 @@ from objstore_features.importing.findings import IDENTITY, NOTE, SETTING
 from objstore_features.minio_volume.drives import REMEDY, SYSTEM_BUCKET
 from objstore_features.minio_volume.errors import Reason, Unreadable, VolumeRefused
 from objstore_features.minio_volume.keys import Key
+from objstore_features.minio_volume.versions import Version
 from objstore_features.minio_volume.volume import Volume
 from objstore_features.replication.formats.inventory import Report
 from objstore_features.replication.peers.remote_client import BadAnswer
@@ -51,6 +52,8 @@ class Totals:
     unreadable: int = 0
     newest_ns: int = 0
     digest: str = "0"
+    # What MinIO's shards take, with small objects at their full size: packs are compressed too.
+    raw_bytes: int = 0
 
     def __str__(self) -> str:
         amounts = f"{counted(self.versions, 'version')} ({size_text(self.size_bytes)})"
@@ -73,6 +76,7 @@ class Totals:
         for one in described.versions:
             self.size_bytes += one.columns["size"]
             self.newest_ns = max(self.newest_ns, one.modified_ns)
+        self.raw_bytes += sum(map(_raw_bytes, key.versions))
         self.versions += len(described.versions)
         self.unreadable += len(described.unreadable)
         self.include(versions.digest_of(key))
@@ -201,6 +205,12 @@ def require_room(home: Path, totals: Totals) -> None:
             f"The database needs about {size_text(needed)} in {home}. Free that much, or put it"
             " on another disk with `--home DIRECTORY`."
         )
+
+
+def _raw_bytes(version: Version) -> int:
+    size = version.size_bytes
+    size = version.stored_bytes if size > 1 << 20 else size
+    return size + size * version.parity_shards // max(1, version.data_shards)
 
 
 def _imagined(name: str) -> BucketView:

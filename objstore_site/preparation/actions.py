@@ -120,7 +120,8 @@ class Actions:
             case Step.FINISH_FOUNDING:
                 self._provisioning.finish_founding()
             case Step.DECLARE:
-                minio_volume.attach(facts, say, self._progress)
+                if minio_volume.attach(facts, say, self._progress):
+                    self._provisioning.describe_durability()  # it may have chosen MinIO's code
                 self._provisioning.declare()
             case _:
                 raise ValueError(f"{step} is a step of the runner.")

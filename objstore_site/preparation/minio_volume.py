@@ -10,13 +10,13 @@ from objstore_features.switching import folders
 from objstore_site.startup.facts import DriveState, Facts
 
 
-def attach(facts: Facts, say: Callable[[str], None], progress: Callable[[str], None]) -> None:
-    """Any other store makes one query here, and imports nothing more."""
+def attach(facts: Facts, say: Callable[[str], None], progress: Callable[[str], None]) -> bool:
+    """False for any other store, which makes one query here and imports nothing more."""
     unusable = (DriveState.FAILING, DriveState.NOT_NAMED)
     own = [one.path for one in facts.drives if one.state not in unusable]
     drives = folders.minio_drives([facts.home.path, *own])
     if not (drives or MinioVolume.objects.exists()):
-        return
+        return False
     import_module("objstore_features.switching.starting").Start(
         drives=drives,
         accepted_unreadable=facts.invocation.accepted_unreadable,
@@ -24,3 +24,4 @@ def attach(facts: Facts, say: Callable[[str], None], progress: Callable[[str], N
         say=say,
         progress=progress,
     ).run()
+    return True

@@ -76,17 +76,19 @@ class Provisioning:
         if devices is not None and extra_drives.provide():
             devices = register_nodes(current, self._address, self._paths, actor=ACTOR)
         shared_settings.synchronize(current, actor=ACTOR)
-        self._describe_durability(devices)
+        self._devices = devices
+        self.describe_durability()
         self._prepare_credentials(current, home)
 
     def finish_founding(self) -> None:
         """Once all listed hosts have registered their drives."""
         choose_while_unused(actor=ACTOR)
-        self._describe_durability(self._devices)
+        self.describe_durability()
         (self._config.home / membership.FOUNDING_FILE).unlink(missing_ok=True)
 
-    def _describe_durability(self, devices: list[int] | None) -> None:
-        home = Home(self._config.home)
+    def describe_durability(self) -> None:
+        """Save what the start says about the default policy."""
+        home, devices = Home(self._config.home), self._devices
         if devices is not None:
             home.durability.write_text(
                 describe_durability(

@@ -206,3 +206,16 @@ def test_an_error_of_the_drives_does_not_finish_the_conversion(switch, drives):
         convert(drives)
 
     assert service.describe()["state"] == "converting"
+
+
+def test_the_way_back_does_not_end_if_the_copies_cannot_fit(switch, monkeypatch):
+    switch()
+    monkeypatch.setattr(service, "_FREE_BYTES", "SELECT 1000000")
+
+    with pytest.raises(InvalidRequest, match="would not fit"):
+        service.convert(actor="test")
+    assert service.describe()["state"] == "serving"
+
+    statements.changed("UPDATE version SET size = 1 WHERE key LIKE %s", "%.txt")  # compressed
+    service.convert(actor="test")
+    assert service.describe()["state"] == "converting"

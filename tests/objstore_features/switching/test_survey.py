@@ -160,3 +160,13 @@ def test_a_start_that_names_the_hidden_folder_keeps_minios_settings(tmp_path, mo
     )
 
     assert found == minio_drives.Switch([home], True, stored)
+
+
+@pytest.mark.parametrize(("used", "chosen"), [(10, None), (90, "ec-2-2")])
+def test_a_full_volume_keeps_minios_cheaper_code(drives, monkeypatch, used, chosen):
+    disk = SimpleNamespace(used=used, free=100 - used)
+    monkeypatch.setattr(redundancy.shutil, "disk_usage", lambda _: disk)
+    monkeypatch.setattr(redundancy.default_policy, "current", lambda: "rep-3")
+
+    with open_volume(drives, VARIABLES) as volume:
+        assert redundancy.default_for(volume) == chosen
