@@ -50,11 +50,12 @@ def main() -> int:
         return int(importlib.import_module("objstore_site.server.command").main(_enter_volume))
     _follow_server()
     if os.geteuid() == 0:
-        home = preview(read_flags(arguments if is_ours else [])[0]).home
+        flags, words = read_flags(arguments if is_ours else [])
+        home = preview(flags).home
         account = container_user.account_for(home)
         if home == IMAGE_HOME or arguments[:1] == ["run"]:
             container_user.hand_over(home, [], account)
-        if is_ours and arguments[:2] == ["volume", "convert"] and "--yes" in arguments:
+        if words[:2] == ["volume", "convert"] and "--yes" in words:
             drives = folders.minio_drives([home, *remembered_drives(home)])
             container_user.hand_over_minio(drives, account)
         container_user.become(account)

@@ -239,6 +239,19 @@ def test_the_image_finds_its_users_certificate_when_root_starts_it(start, data, 
     assert config().tls.cert_file == tmp_path / "user/.minio/certs/public.crt"
 
 
+@pytest.mark.parametrize(("verb", "calls"), [("convert --yes", 1), ("convert", 0)])
+def test_the_image_hands_over_minios_folders_with_flags_before_the_verb(tmp_path, verb, calls):
+    with (
+        patch.dict(os.environ),
+        patch("sys.argv", ["", "objstore", "--home", str(tmp_path), "volume", *verb.split()]),
+        patch("os.geteuid", return_value=0),
+        patch.object(container, "container_user") as user,
+        patch.object(container.cli, "main"),
+    ):
+        container.main()
+    assert user.hand_over_minio.call_count == calls
+
+
 def test_config_takes_minios_file_and_ours(start, tmp_path):
     file = tmp_path / "config.yaml"
     file.write_text(
