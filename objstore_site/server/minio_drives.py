@@ -6,11 +6,13 @@ import argparse
 import json
 import os
 import pickle
+import shutil
 import sys
 import traceback
 from collections.abc import Sequence
 from contextlib import suppress
 from dataclasses import dataclass
+from functools import partial
 from importlib import import_module
 from pathlib import Path
 from typing import Any
@@ -18,6 +20,7 @@ from typing import Any
 from objstore_core.base import clock
 from objstore_core.base.config import config
 from objstore_core.base.io.files import replace_durably, sync_directory
+from objstore_core.base.settings.sections import drive_reserve
 from objstore_core.base.settings.sources import RawValue
 from objstore_features.minio_config import variables
 from objstore_features.switching import folders
@@ -29,6 +32,7 @@ from storage_nodes.volumes import probe
 
 # MinIO's stored settings, as variables. They must outlive its drives.
 _VARIABLES_FILE = "minio-variables.json"
+_LEAST_RESERVE = 32 << 20
 
 
 @dataclass
@@ -44,6 +48,10 @@ class Switch:
         found = variables.settings(self.variables) if self.variables else {}
         if self.is_on_minio_volume and "OBJSTORE_KMS_SECRET" in variables.settings(minio):
             found["OBJSTORE_KMS_PROVIDER"] = RawValue("secret", "MINIO_KMS_SECRET_KEY")
+        if self.is_on_minio_volume and folders.state_in(config().home) is not State.CONVERTED:
+            found |= _smaller_reserves(
+                [one.parent for one in self.directories if one.name == HIDDEN]
+            )
         return {name: value for name, value in found.items() if name not in config().explicit}
 
     def save(self, home: Path) -> None:
@@ -110,6 +118,22 @@ def _outside_hidden(named: Sequence[Path], home: Path | None) -> Sequence[Path]:
 
 def _homes(given: Path | None, directories: Sequence[Path]) -> list[Path]:
     return [given] if given else [one / name for one in directories for name in ("", contents.HOME)]
+
+
+def _smaller_reserves(drives: Sequence[Path]) -> dict[str, RawValue]:
+    """On a small disk, the usual reserve would take the room that the conversion works in."""
+    disks = [shutil.disk_usage(one) for one in probe.responsive(drives) if one.exists()]
+    usual = partial(drive_reserve, fraction=config().nodes.reserve_fraction, reserve_bytes=None)
+    short = [one.total for one in disks if one.free < 2 * usual(one.total) + _LEAST_RESERVE]
+    if not short:
+        return {}
+    reserve = max(_LEAST_RESERVE, min(min(short) // 50, 2 << 30))
+    values = {
+        "OBJSTORE_NODES_RESERVE_FRACTION": 0.02,
+        "OBJSTORE_NODES_RESERVE_BYTES": reserve,
+        "OBJSTORE_DATABASE_RESERVE_BYTES": reserve // 2,
+    }
+    return {name: RawValue(str(value), name) for name, value in values.items()}
 
 
 def _has_store(directory: Path) -> bool:

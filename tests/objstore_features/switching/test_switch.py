@@ -1,9 +1,12 @@
 """Whole stores on MinIO's drives: the switch, the way back, a rebuild and the conversion."""
 
+import random
 import shutil
+from contextlib import ExitStack
 
 import pytest
 
+from tests.support import volumes
 from tests.support.directories import store_directory
 from tests.support.local_store import wait_for
 from tests.support.minio_history import switched, writer
@@ -148,3 +151,34 @@ def test_what_minio_does_meanwhile_is_noticed(root):
         assert left_by_conversion(drives) == {"data/third", "data/third/xl.meta"}
         store.stop()
         assert "MINIO_KMS_SECRET_KEY" in store.output_of(MINIO_KMS_SECRET_KEY="")
+
+
+@pytest.mark.extended
+@pytest.mark.parametrize(("count", "size"), [(1, "3g"), (4, "1g")])
+def test_a_volume_that_is_nine_tenths_full_is_converted(root, count, size):
+    volumes.require("mount")
+    generator, bodies = random.Random(count), {}
+    noise = generator.randbytes(13 << 20)
+    with ExitStack() as stack:
+        tmpfs = ("mount", "-t", "tmpfs", "-o", f"size={size},mode=755", "disk")
+        drives = [
+            stack.enter_context(volumes.mounted(root / f"d{n + 1}", *tmpfs)) for n in range(count)
+        ]
+        with running(RELEASES[-1], root, *drives) as minio:
+            minio.s3.create_bucket(Bucket="data")
+            while (usage := shutil.disk_usage(drives[0])).used < 0.9 * usage.total:
+                start, length = len(bodies), generator.choice((3000, 200_000, 2 << 20, 12 << 20))
+                bodies[str(start)] = slice(start, start + length)
+                minio.s3.put_object(Bucket="data", Key=str(start), Body=noise[bodies[str(start)]])
+        switched.let_time_pass(drives)
+        store = stack.enter_context(switched_store(drives, {}))
+        if count > 1:  # such small disks have no room for a database
+            store.home = root / "home"
+        store.start(*[f"--home={store.home}"][: count - 1])
+        store.manage("volume", "convert", "--yes")
+        store.wait_for_conversion()
+
+        assert left_by_conversion(drives) == set()
+        for key, part in bodies.items():
+            is_same = store.s3.get_object(Bucket="data", Key=key)["Body"].read() == noise[part]
+            assert is_same, key
