@@ -147,6 +147,8 @@ class Segments:
         for one in written:
             if (row := await self._rows.whereabouts(one.segment_id)) is None:
                 raise SegmentClosed(segment=one.segment_id)
+            if one.kind == "open" and row.state != "open":
+                continue  # the pack ends before it, so the commit will ask for another append
             located = Located(
                 segment_id=one.segment_id,
                 policy=policy_name,

@@ -95,6 +95,8 @@ class _Conversion:
         self._require_exclusive()
         removal.finish(self._volume, self._newest_ns)
         for keys in self._rounds():
+            for _ in conversion_checks.until_reclaimed():
+                yield self._step()
             yield from self._convert(keys)
             row.position = [os.fsencode(name).hex() for name in (keys[-1].bucket, keys[-1].name)]
             row.kept = asdict(self._report)

@@ -7,13 +7,15 @@ from collections.abc import Callable, Iterator, Mapping, Sequence
 from contextlib import suppress
 from uuid import UUID
 
+from objects import blocking
+from objects.store import Store
 from objstore_core.base import clock
 from objstore_core.base.errors import StoreError
 from objstore_core.django_helpers import statements
-from objstore_core.jobs.catalogue import JOURNAL
+from objstore_core.jobs.catalogue import JOURNAL, RECLAIM
 from objstore_core.jobs.enqueue import enqueue
 from objstore_core.jobs.step import NotYet
-from storage_nodes.cluster import default_policy, space
+from storage_nodes.cluster import default_policy, shortage, space
 from storage_nodes.maintenance import layouts
 from storage_nodes.maintenance.layouts import SegmentRow
 from storage_nodes.models import SegmentCheck
@@ -23,7 +25,7 @@ from workers.helpers.storage import Storage, run, storage
 
 Scrub = Callable[[SegmentRow, Storage], object]
 
-_WAIT_S, _POLL_S, _RETRY_S = 60.0, 0.25, 30.0
+_WAIT_S, _POLL_S, _REPAIR_S, _RETRY_S = 60.0, 0.1, 2.0, 30.0
 # The conversion leaves this part of the free space to clients.
 _SPARED = 0.1
 _TO_WRITE = """
@@ -54,6 +56,17 @@ def room_bytes() -> int:
     return (sorted(free)[-width] + space.retired_bytes() // len(free)) * rules.needed
 
 
+def until_reclaimed() -> Iterator[None]:
+    """Yields while the staging copies of earlier rounds take much of the room."""
+    until, rules = clock.monotonic() + _WAIT_S, policy(default_policy.current())
+    allowed = room_bytes() * rules.width // rules.needed // 4
+    if space.retired_bytes() > allowed:
+        enqueue(RECLAIM, shortage.SUBJECT)
+    while space.retired_bytes() > allowed and clock.monotonic() < until:
+        time.sleep(_POLL_S)
+        yield
+
+
 def has_room(version_ids: Sequence[UUID]) -> bool:
     return int(statements.one(_TO_WRITE, version_ids) or 0) <= room_bytes() * (1 - _SPARED)
 
@@ -68,20 +81,25 @@ def until_safe(parity: Mapping[UUID, int], scrub: Scrub) -> Iterator[None]:
         for row, wanted in pending:
             if row.state == "open":
                 layouts.seal(row.id, row.epoch)
+                blocking.call(_leave_pack, row.id)
             elif row.rules.parity >= wanted and row.state != "dead":
                 if _spare_shards(row, scrub) >= wanted:
                     verified.add((row.id, row.epoch))
                     until = clock.monotonic() + _WAIT_S
-                elif layouts.segment(row.id) == row:
-                    raise NotYet("waiting for the repair of new copies", after_s=_RETRY_S)
+                else:
+                    time.sleep(_REPAIR_S)
             yield
         if any((row.id, row.epoch) not in verified for row, _ in pending):
-            _pause(until, "new copies to be encoded")
+            _pause(until, "new copies to be encoded or repaired")
     [last] = statements.rows(_LAST_CHANGE) or [("0", 0)]
     enqueue(JOURNAL)
     while not statements.one(_IS_JOURNALED, *last):
         _pause(until, "the journal")
         yield
+
+
+async def _leave_pack(store: Store, segment_id: UUID) -> None:
+    store.segments.refused(segment_id)
 
 
 def _pause(until: float, awaited: str) -> None:

@@ -89,7 +89,7 @@ class SwitchedStore(LocalStore):
         def why():
             return f"{self.sql('SELECT family, state, last_error FROM job')}\n{self.log_tail()}"
 
-        wait_for(is_converted, "the conversion", within_s=300, tail=why)
+        wait_for(is_converted, "the conversion", within_s=700, tail=why)
 
 
 @contextmanager
