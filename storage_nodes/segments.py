@@ -206,6 +206,7 @@ class Segments:
         if self._ticking:
             await asyncio.wait(self._ticking)
         await self.damage.close()
+        await self.reader.ahead.close()
         await self.shards.close()
         for each in self._closers:
             await each.close()

@@ -11,6 +11,7 @@ fsync error the drive is fenced before the caller hears of it. Specified in node
 import errno
 import os
 from collections.abc import Callable, Iterator, Sequence
+from concurrent.futures import Future
 from contextlib import contextmanager, suppress
 from dataclasses import dataclass
 from typing import Literal, TypeAlias
@@ -21,6 +22,7 @@ from objstore_core.base.errors import (
     DriveFull,
     DriveGone,
     NodeUnreachable,
+    OperationNotImplemented,
     RemovalHeld,
     ShardCorrupt,
     ShardExists,
@@ -30,7 +32,7 @@ from objstore_core.base.errors import (
 from objstore_core.base.settings.sections import drive_reserve
 from storage_nodes import space_policy
 from storage_nodes.formats.shard_name import BackupName, FileName, JournalName, ShardName
-from storage_nodes.node import listing, write_test
+from storage_nodes.node import listing, prefetch, write_test
 from storage_nodes.node.disk import OUT_OF_SPACE, SHORT_OF_SOMETHING, Disk, OwnedFd, SyncFailed
 from storage_nodes.node.drafts import Drafts, OpenFile
 from storage_nodes.node.drive_ballast import DriveBallast
@@ -129,6 +131,7 @@ class Drive:
         self.device = volume.device if volume else os.fstat(root.fd).st_dev
         self.disks = volume.disks if volume else ()
         self.stalls = Stalls(self.disks)
+        self._takes_read_advice = not volume or volume.takes_read_advice
         self._promised = PromisedSpace()
         self._ballast = DriveBallast(root) if has_ballast else None
         self._write_test_at: float | None = 0.0
@@ -229,6 +232,13 @@ class Drive:
             raise self._reading_failed(name, error) from error
         finally:
             os.close(fd)
+
+    def prefetch(self, name: FileName, offset: int, length: int) -> Future[float]:
+        """Queue a range to be read into the page cache; see `Prefetcher`. It does not block."""
+        if not self._takes_read_advice:
+            raise OperationNotImplemented(operation="prefetch")
+        queues = prefetch.shared_by(self.disks or (self.device,))
+        return queues.submit(lambda: self.open(name), offset, length)
 
     def stat(self, name: FileName) -> ShardStat | None:
         for path, trashed in ((name.path, False), (self.trash_bin.find(name), True)):

@@ -89,6 +89,7 @@ class HttpDoor:
                 web.get(f"{drive}/backups", self._backups),
                 web.get(drive + shard, self._read, allow_head=False),
                 web.get(f"{drive}{shard}/stat", self._stat),
+                web.post(f"{drive}{shard}/prefetch", self._prefetch),
                 web.post(f"{drive}{shard}/verify", self._verify),
                 web.post(f"{drive}{shard}/trash", self._trash),
                 web.post(f"{drive}{shard}/restore", self._restore),
@@ -248,6 +249,12 @@ class HttpDoor:
             return await _send_range(request, slot, name, pieces)
         finally:
             slot.buffers.release(piece_bytes)
+
+    async def _prefetch(self, request: web.Request) -> web.Response:
+        name = _shard(request)
+        drive = self._allowed(request, "read", name).present()
+        offset, length = int(request.query["offset"]), int(request.query["length"])
+        return _json(await asyncio.wrap_future(drive.prefetch(name, offset, length)))
 
     async def _stat(self, request: web.Request) -> web.Response:
         name = _shard(request)

@@ -202,6 +202,9 @@ class _Connection:
         if operation == "open":
             fd, size = drive.open(_named(name), trashed=arguments.get("trashed") is True)
             return size, fd
+        if operation == "prefetch":
+            offset, length = int(arguments["offset"]), int(arguments["length"])
+            return drive.prefetch(_named(name), offset, length).result(), None
         if operation == "create":
             return self._create(drive, _named(name), arguments, payload)
         if operation == "publish":

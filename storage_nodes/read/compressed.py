@@ -43,6 +43,11 @@ class CompressedReads:
         frames = fetch(located, *index.locate(first, last))
         return None if frames is None else bytes(index.unpack(frames, first, last))
 
+    def stored_range(self, located: Located, first: int, last: int) -> tuple[int, int] | None:
+        """Where the frames of this content are, or None until a read has loaded the index."""
+        index = self._cached(located)
+        return None if index is None or last > index.size else index.locate(first, last)
+
     async def read(self, located: Located, start: int, stop: int, fetch: Fetch) -> Buffer:
         """[start, stop) of an extent. Only a large result is a view of its frames."""
         offset, size = located.offset, located.record_size

@@ -27,6 +27,8 @@ from storage_nodes.stores.local_reader import LocalShardReader
 
 # With fewer, no core is free for it, and the hand-over only costs time.
 _READ_AHEAD_FROM_CORES = 3
+# More than the page that a record may share with the one before it.
+_PROBE_BYTES = 4097
 
 
 class _Blocks(NamedTuple):
@@ -66,6 +68,9 @@ def _record(
     first, last = located.skip + start, located.skip + stop
     low, high = first - first % BLOCK, min(last + -last % BLOCK, size)
     body, table_bytes = HEADER_SIZE + located.offset + RECORD_HEADER, table_length(high - low)
+    # A miss starts a read. If that were of the table, a disk would have to seek back to the body.
+    if start == 0 and reader.read_now(body + low, min(_PROBE_BYTES, high - low)) is None:
+        return None
     table = reader.read_now(body + size + table_length(low), table_bytes)
     if table is None or len(table) != table_bytes:
         return None

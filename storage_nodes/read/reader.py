@@ -28,7 +28,13 @@ from objstore_core.base.errors import (
 from objstore_core.base.io.threads import Hands
 from objstore_core.base.observability import metrics
 from storage_nodes.erasure.striping import BLOCK
-from storage_nodes.formats.pack_format import RECORD_HEADER, SegmentRecords, records_of
+from storage_nodes.formats.pack_format import (
+    RECORD_HEADER,
+    SegmentRecords,
+    record_length,
+    records_of,
+    table_length,
+)
 from storage_nodes.formats.shard_file import HEADER_SIZE
 from storage_nodes.formats.shard_name import ShardName, first_copy
 from storage_nodes.located import Located
@@ -36,6 +42,7 @@ from storage_nodes.policy import policy
 from storage_nodes.read import page_cache
 from storage_nodes.read.damage import SLOW_S, Damage
 from storage_nodes.read.race import Pace
+from storage_nodes.read.read_ahead import FileRange, ReadAhead
 from storage_nodes.read.remote import RemoteReads, is_remote
 from storage_nodes.read.shard_reads import OpenShard, ShardReads
 from storage_nodes.read.window import Rows, Window, striping_of
@@ -71,6 +78,7 @@ class Reader:
         """Streams read cached windows ahead in `threads`."""
         self.shards = shards
         self.remote = RemoteReads(shards, damage)
+        self.ahead = ReadAhead(shards.store, self.file_ranges)
         self.threads = threads
         self._rows = rows
         self._damage = damage
@@ -126,7 +134,8 @@ class Reader:
             high = min(-(-last // BLOCK) * BLOCK, size)
             entries = body + size + low // BLOCK * 4
             blocks = self._space_now(located, body + low, body + high)
-            sums = self._space_now(located, entries, entries + -(-(high - low) // BLOCK) * 4)
+            # After a miss, asking for the checksums would only make the disk seek.
+            sums = blocks and self._space_now(located, entries, entries + table_length(high - low))
             if blocks is None or sums is None:
                 return None
             payload, table = blocks, sums
@@ -165,6 +174,32 @@ class Reader:
             if shard is not None and not is_remote(shard):
                 return shard
         return None
+
+    def file_ranges(self, located: Located, start: int, stop: int) -> list[FileRange]:
+        """What a read of this range of an extent would need from the healthy shards."""
+        first, last = located.content_offset + start, located.content_offset + stop
+        if located.skip + stop == located.record_size:  # its checksums follow
+            last = located.offset + record_length(located.record_size)
+        if located.stored_size:
+            first, last = self._compressed.stored_range(located, first, last) or (0, 0)
+        drives, spans = located.drives, dict[int, tuple[int, int]]()
+        healthy = [
+            at for at, one in enumerate(drives) if one and not self.is_known_bad(located, at)
+        ]
+        if located.layout == "coded":
+            for index, offset, length in striping_of(located).pieces(first, last):
+                spans[index] = (spans[index][0] if index in spans else offset, offset + length)
+        elif copy := self.open_copy(located):
+            spans[copy.name.index] = (first, last)
+        elif healthy:
+            turn = first_copy(located.segment_id, len(drives))
+            spans[min(healthy, key=lambda at: (at - turn) % len(drives))] = (first, last)
+        name = partial(ShardName, located.segment_id, located.epoch)
+        return [
+            FileRange(drives[index], name(index), HEADER_SIZE + low, high - low)
+            for index, (low, high) in spans.items()
+            if index in healthy
+        ]
 
     def is_known_bad(self, located: Located, index: int) -> bool:
         """Was this shard found broken or out of reach a moment ago?"""

@@ -4,7 +4,8 @@ Here: cutting extents into windows, reading ahead by one, the quick way for what
 cache. Not here: what is done when a drive is missing, slow or wrong (`reader.read_thoroughly`).
 
 While the page cache has the windows, the reader's threads copy and verify the next one during the
-sending of the last. If it has none, the loop does that, and nothing is read ahead.
+sending of the last. If it has none, the loop does that, and nothing is read ahead. After a miss,
+slow drives fill the page cache in long runs (`read_ahead`).
 
 Promise: pieces come out verified, in order, at most `WINDOW` bytes each; memory is two of them,
 or two spans from other hosts (`remote`). A
@@ -14,6 +15,7 @@ window. Who reads what is deleted meanwhile gets all of it, as long as the trash
 
 import asyncio
 from collections.abc import Awaitable, Callable, Iterator, Sequence
+from time import perf_counter
 from typing import Any
 from uuid import UUID
 
@@ -22,12 +24,15 @@ from storage_nodes.erasure.striping import BLOCK
 from storage_nodes.located import Located
 from storage_nodes.policy import policy
 from storage_nodes.read import page_cache
+from storage_nodes.read.read_ahead import LONG_RUN_BYTES, MIN_RUN_BYTES, StreamRuns
 from storage_nodes.read.reader import Reader
 from storage_nodes.read.remote import SPAN_BYTES, Span, is_remote
 from storage_nodes.read.shard_reads import OpenShard
 from storage_nodes.read.window import striping_of
 
 WINDOW = 1 << 20
+# Another host does not say whether it had a window cached, but a seek takes at least this long.
+_SEEK_S = 0.004
 
 Refresh = Callable[[], Awaitable[Sequence[Located]]]
 Piece = bytes | bytearray | memoryview
@@ -46,6 +51,8 @@ class Stream:
         "_reader",
         "_refresh",
         "_rest",
+        "_runs",
+        "_runs_from",
         "_span",
         "_stop",
         "_windows",
@@ -75,6 +82,8 @@ class Stream:
         self._refresh = refresh
         self._gone: UUID | None = None
         self._span: Span | None = None
+        self._runs: StreamRuns | None = None
+        self._runs_from = start
         self._at = start
         self._stop = stop
         self._windows = windows(locateds, start, stop)
@@ -116,7 +125,7 @@ class Stream:
         """Stop reading ahead. Harmless when repeated."""
         task, self._ahead = self._ahead, None
         self._windows, self._locateds = iter(()), ()
-        self._span = self._cached = self._rest = None
+        self._span = self._cached = self._rest = self._runs = None
         if task is not None:
             task.cancel()
             await asyncio.wait([task])
@@ -162,7 +171,7 @@ class Stream:
         if self._gone == located.segment_id:
             return await self._reader.read_leftover(located, start, stop)
         try:
-            quick = await self._quickly(located, start, stop)
+            quick = await self._with_runs(located, start, stop)
             if quick is not None:
                 return quick
             return await self._reader.read_thoroughly(located, start, stop)
@@ -170,6 +179,38 @@ class Stream:
             if self._refresh is None:
                 raise
         return await self._read_anew(located, start, stop)
+
+    async def _with_runs(self, located: Located, start: int, stop: int) -> Piece | None:
+        """`_quickly`, which begins to read ahead once it finds the bytes cold."""
+        ahead = self._reader.ahead
+        if self._runs is None and ahead.expects_miss(located):
+            self._runs = self._begin_runs(located, start, 0)
+        if self._runs is None:
+            began = perf_counter()
+            piece = await self._quickly(located, start, stop)
+            if piece is None or (self._cached is None and perf_counter() - began > _SEEK_S):
+                span = self._span and self._span.content
+                self._runs = self._begin_runs(located, start, len(span or piece or b""))
+            else:
+                ahead.cold_streams = 0
+            if piece is not None or self._runs is None:
+                return piece
+        is_in_span = self._span and self._span.cut(located, start, stop)
+        length = self.window if self.window > WINDOW and self.is_remote else stop - start
+        if not is_in_span and not await self._runs.reach(self._at + length, self.window):
+            self._runs, self._runs_from = None, self._at + LONG_RUN_BYTES // 4
+        piece = await self._quickly(located, start, stop)
+        self._cached = None  # or the next window would not wait for its run
+        return piece
+
+    def _begin_runs(self, located: Located, start: int, have_bytes: int) -> StreamRuns | None:
+        ahead, at = self._reader.ahead, self._at + have_bytes
+        if not self._runs_from <= at <= self._stop - MIN_RUN_BYTES:
+            return None
+        if ahead.is_wanted(located, start, min(located.length, start + WINDOW)):
+            return StreamRuns(ahead, self._locateds, at, self._stop)
+        self._runs_from = at + LONG_RUN_BYTES // 4
+        return None
 
     async def _read_anew(self, located: Located, start: int, stop: int) -> bytes:
         """The segment was rewritten: the same bytes lie elsewhere, perhaps cut differently. Or
@@ -186,7 +227,7 @@ class Stream:
         if len(found) != length:
             raise NotEnoughShards("The data no longer exists.")
         self._windows = windows(self._locateds, self._at + length, self._stop)
-        self._rest = None
+        self._rest = self._runs = None
         return found
 
     async def _quickly(self, located: Located, start: int, stop: int) -> Piece | None:

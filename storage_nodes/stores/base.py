@@ -24,6 +24,9 @@ from storage_nodes.formats.shard_name import FileName, JournalName, ShardName
 Buffer: TypeAlias = bytes | bytearray | memoryview
 Purpose: TypeAlias = Literal["pack", "shard", "moved"]
 
+# For `prefetch`, which is optional. A disk takes one run at a time, and some short ones beside it.
+MAX_RUN_BYTES, SHORT_RUN_BYTES, SHORT_RUNS_AT_ONCE = 32 << 20, 4 << 20, 2
+
 
 def as_purpose(text: str) -> Purpose:
     """A purpose that came over the wire; ValueError for an unknown one."""

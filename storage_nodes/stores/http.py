@@ -33,7 +33,14 @@ from storage_nodes.formats.channel import (
 )
 from storage_nodes.formats.shard_name import FileName, JournalName, ShardName
 from storage_nodes.node import capability, tls
-from storage_nodes.stores.base import Buffer, Purpose, ShardStat, Space
+from storage_nodes.stores.base import (
+    SHORT_RUN_BYTES,
+    SHORT_RUNS_AT_ONCE,
+    Buffer,
+    Purpose,
+    ShardStat,
+    Space,
+)
 from storage_nodes.stores.breaker import Breaker
 from storage_nodes.stores.channel_pool import ChannelPool
 from storage_nodes.stores.flushes import Flushes
@@ -79,6 +86,7 @@ class HttpNode:
         self._pools: dict[tuple[str, UUID], ChannelPool] = {}
         # By the subject of a request, which is a drive unless it is the node.
         self._flushes: defaultdict[str, Flushes] = defaultdict(Flushes)
+        self.runs = asyncio.Semaphore(_CONNECTIONS_PER_NODE // 2)
         self._session = aiohttp.ClientSession(
             timeout=aiohttp.ClientTimeout(total=None),
             connector=aiohttp.TCPConnector(
@@ -188,6 +196,8 @@ class HttpShardStore:
         self.read_channels = node.channels("read", drive)
         self.write_channels = node.channels("write", drive)
         self.file_channels = node.channels("files", drive)
+        # Long and short ones. Further runs would hold a connection only to wait at the node.
+        self._runs = (asyncio.Semaphore(2), asyncio.Semaphore(SHORT_RUNS_AT_ONCE))
 
     @property
     def is_silent(self) -> bool:
@@ -218,6 +228,12 @@ class HttpShardStore:
         if found is None or (found.trashed and not trashed):
             raise ShardMissing(shard=name)
         return HttpShardReader(self, name, found.size_bytes, trashed=trashed)
+
+    async def prefetch(self, name: FileName, offset: int, length: int) -> float:
+        """Have the node cache a range. Returns the seconds that its disk took."""
+        query = {"offset": str(offset), "length": str(length)}
+        async with self._runs[length <= SHORT_RUN_BYTES], self._node.runs:
+            return float(await self.ask("POST", f"shards/{name}/prefetch", "read", name, query))
 
     async def stat(self, name: FileName) -> ShardStat | None:
         found = await self._stat(name)

@@ -20,7 +20,7 @@ from objstore_core.base.errors import NodeUnreachable
 from objstore_core.base.io.threads import Hands, Patience
 from storage_nodes.formats.shard_name import FileName, JournalName, ShardName
 from storage_nodes.node.disk import Disk, OwnedFd
-from storage_nodes.stores.base import Buffer, Purpose, ShardStat, Space
+from storage_nodes.stores.base import SHORT_RUN_BYTES, Buffer, Purpose, ShardStat, Space
 from storage_nodes.stores.link import Answer
 from storage_nodes.stores.links import Links
 from storage_nodes.stores.local_file import LocalShardFile
@@ -53,6 +53,11 @@ class LocalShardStore:
         self._links = Links(
             drive, socket=socket, secret=secret, timeout_s=timeout_s, queues=patience_s is None
         )
+        # For long and for short runs, behind which no other request should wait.
+        self._run_links = [
+            Links(drive, socket=socket, secret=secret, timeout_s=timeout_s, queues=False)
+            for _ in range(2)
+        ]
         patience = None
         if patience_s is not None:
             patience = Patience(within_s=patience_s, error=self._links.unanswered)
@@ -109,6 +114,13 @@ class LocalShardStore:
         size, fd = await link.ask("open", name, arguments, timeout_s=self.timeout_s)
         return LocalShardReader(self.drive, name, _owned(fd), size, link.page, self.reading)
 
+    async def prefetch(self, name: FileName, offset: int, length: int) -> float:
+        """Have the node cache a range. Returns the seconds that its disk took."""
+        link = await self._run_links[length <= SHORT_RUN_BYTES].slow()
+        arguments = {"offset": offset, "length": length}
+        took_s, _ = await link.ask("prefetch", name, arguments, timeout_s=self.timeout_s)
+        return float(took_s)
+
     async def stat(self, name: FileName) -> ShardStat | None:
         link = await self._links.quick()
         found, _ = await link.ask("stat", name, {}, timeout_s=self.timeout_s)
@@ -160,7 +172,8 @@ class LocalShardStore:
         )
 
     async def close(self) -> None:
-        self._links.close()
+        for links in (self._links, *self._run_links):
+            links.close()
         self.writing.close()
         self.syncing.close()
         self.reading.close()

@@ -44,6 +44,11 @@ class Volume:
         return self.is_local or self.is_volatile
 
     @property
+    def takes_read_advice(self) -> bool:
+        """Whether POSIX_FADV_WILLNEED is known to fill its cache. ZFS has a cache of its own."""
+        return self.is_local and self.kind != "zfs"
+
+    @property
     def text(self) -> str:
         """One line, such as `ext4 at /data, on sda`."""
         disks = ", ".join(self.disks) or "an unknown disk"

@@ -8,9 +8,10 @@ from uuid import uuid4
 
 import pytest
 
-from objstore_core.base.errors import DriveFenced, ShardExists, ShardMissing
+from objstore_core.base.errors import DriveFenced, InvalidArgument, ShardExists, ShardMissing
 from storage_nodes.formats.shard_name import ShardName
 from storage_nodes.stores.base import Purpose, ShardStore
+from storage_nodes.volumes import volume
 from tests.support.nodes import eventually
 from tests.support.shard_stores import BLOCK, content, publish
 
@@ -280,3 +281,17 @@ async def test_a_reported_error_makes_the_drive_read_only(
         await spare.trash(name)
     with pytest.raises(DriveFenced):
         await spare.create(late, purpose="shard")
+
+
+@pytest.mark.parametrize("store", ["http", "local"], indirect=True)
+async def test_a_node_prefetches_valid_ranges_of_its_shards(store, node, name: ShardName) -> None:
+    if not volume.describe(node.paths[0]).takes_read_advice:
+        pytest.skip("this file system is not read ahead")
+    with pytest.raises(ShardMissing):
+        await store.prefetch(name, 0, 1)
+    await publish(store, name, BLOCK)
+    assert await store.prefetch(name, 0, 16 << 20) >= 0
+    assert await store.prefetch(name, 1 << 63, 1) == 0
+    for offset, length in ((-1, 1), (0, 0), (0, 1 << 30)):
+        with pytest.raises(InvalidArgument):
+            await store.prefetch(name, offset, length)

@@ -1,0 +1,83 @@
+"""Reads ranges of shards into the page cache, in an order that suits a hard disk.
+
+Long runs take turns, and keep only two steps in the device's queue, so that other requests wait
+for little. Short runs have a queue of their own, and go to the device whole.
+"""
+
+from __future__ import annotations
+
+import mmap
+import os
+from collections.abc import Callable, Hashable
+from concurrent.futures import Future, ThreadPoolExecutor
+from contextlib import suppress
+from functools import cache
+from time import monotonic
+
+from objstore_core.base.errors import InvalidArgument
+from objstore_core.base.io import linux
+from storage_nodes.stores.base import MAX_RUN_BYTES, SHORT_RUN_BYTES, SHORT_RUNS_AT_ONCE
+
+STEP_BYTES = 1 << 20
+# A failing or overloaded disk gets no more of a run after this time.
+MAX_TURN_S = 0.5
+# Linux cuts each advice to the device's read-ahead or request size, which is at least this.
+_ADVICE_BYTES = 128 << 10
+
+# Returns a descriptor, which the caller closes, and the size of its file.
+Opener = Callable[[], tuple[int, int]]
+
+
+class Prefetcher:
+    """The queues of one disk, or of an array of `disks`. Threads start with the first run."""
+
+    def __init__(self, disks: int = 1) -> None:
+        self._long = ThreadPoolExecutor(disks, "long runs")
+        self._short = ThreadPoolExecutor(disks * SHORT_RUNS_AT_ONCE, "short runs")
+        self._step_bytes = disks * STEP_BYTES
+
+    def submit(self, open_file: Opener, offset: int, length: int) -> Future[float]:
+        """The result is how many seconds the disk took, or 0 if the range was cached."""
+        if offset < 0 or not 0 < length <= MAX_RUN_BYTES:
+            raise InvalidArgument("The range to prefetch is invalid.", offset=offset, length=length)
+        if length <= SHORT_RUN_BYTES:
+            return self._short.submit(_run, open_file, offset, length, MAX_RUN_BYTES)
+        return self._long.submit(_run, open_file, offset, length, self._step_bytes)
+
+
+@cache
+def shared_by(disks: tuple[Hashable, ...]) -> Prefetcher:
+    """The one prefetcher of all drives that lie on these disks."""
+    return Prefetcher(len(disks))
+
+
+def _run(open_file: Opener, offset: int, length: int, step_bytes: int) -> float:
+    fd, size = open_file()
+    end, waited_s = min(offset + length, size), 0.0
+    offset -= offset % mmap.PAGESIZE
+    try:
+        with suppress(OSError):  # the read that follows meets the same error, and reports it
+            _advise(fd, offset, min(offset + step_bytes, end))
+            while offset < end and waited_s < MAX_TURN_S:
+                start, offset = offset, min(offset + step_bytes, end)
+                _advise(fd, offset, min(offset + step_bytes, end))
+                # The very last page may be cached only because it is shared with the next record.
+                waited_s += _wait_for(fd, max(start, offset - 1 - mmap.PAGESIZE))
+    finally:
+        os.close(fd)
+    return waited_s
+
+
+def _advise(fd: int, start: int, stop: int) -> None:
+    for at in range(start, stop, _ADVICE_BYTES):
+        length = min(stop - at, STEP_BYTES - (at - start) % STEP_BYTES)
+        os.posix_fadvise(fd, at, length, os.POSIX_FADV_WILLNEED)
+
+
+def _wait_for(fd: int, offset: int) -> float:
+    with suppress(OSError):
+        linux.read_now(fd, bytearray(1), offset)
+        return 0.0
+    began = monotonic()
+    os.pread(fd, 1, offset)
+    return monotonic() - began

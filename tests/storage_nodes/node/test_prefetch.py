@@ -1,0 +1,48 @@
+"""The order in which a node sends runs to its disk."""
+
+import os
+import threading
+
+import pytest
+
+from storage_nodes.node import prefetch
+
+MIB = 1 << 20
+
+
+@pytest.fixture
+def advised(monkeypatch):
+    """The first MiB of each range that went to the disk."""
+    found = []
+    monkeypatch.setattr(prefetch, "_advise", lambda _, a, b: a < b and found.append(a // MIB))
+    return found
+
+
+def _open():
+    return os.open(os.devnull, os.O_RDONLY), 100 * MIB
+
+
+def test_long_runs_take_turns_in_steps_and_a_short_one_passes_them(advised, monkeypatch):
+    is_waiting, may_go = threading.Event(), threading.Event()
+
+    def wait_for(fd, offset):
+        if offset < MIB:
+            is_waiting.set()
+            may_go.wait(60)
+        return 0.01
+
+    monkeypatch.setattr(prefetch, "_wait_for", wait_for)
+    disk = prefetch.Prefetcher()
+    runs = [disk.submit(_open, at * MIB, 5 * MIB) for at in (0, 97)]
+    is_waiting.wait(60)
+    disk.submit(_open, 50 * MIB, 3 * MIB).result(60)
+    may_go.set()
+
+    assert [run.result(60) for run in runs] == pytest.approx([0.05, 0.03])
+    assert advised == [0, 1, 50, 2, 3, 4, 97, 98, 99]
+
+
+def test_a_turn_ends_early_on_a_failing_disk(advised, monkeypatch):
+    monkeypatch.setattr(prefetch, "_wait_for", lambda *_: prefetch.MAX_TURN_S)
+    prefetch.Prefetcher().submit(_open, 0, 16 * MIB).result(60)
+    assert advised == [0, 1]
