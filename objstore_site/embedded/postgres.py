@@ -16,7 +16,6 @@ import signal
 import subprocess
 import sys
 from collections.abc import Callable
-from concurrent.futures import ThreadPoolExecutor
 from contextlib import suppress
 from pathlib import Path
 from time import monotonic
@@ -39,6 +38,7 @@ from objstore_site.home.directory import LONGEST_SOCKET_DIRECTORY
 from objstore_site.home.membership import Membership
 from objstore_site.system import pid_files, privileges
 from objstore_site.system.waiting import NotInTime, wait_until
+from storage_nodes.volumes.new_tree import made_durable
 
 USER = "objstore"
 REPORT_EVERY_S = 2.0
@@ -244,7 +244,7 @@ class EmbeddedPostgres:
         privileges.own(draft, account)
         command = [str(initdb), "-D", str(draft), "-U", USER, "--auth=trust"]
         command += ["--encoding=UTF8", "--locale=C", "--data-checksums", "--no-instructions"]
-        with passwd_entry.provided() as variables:
+        with made_durable(draft), passwd_entry.provided() as variables:
             done = subprocess.run(
                 [*command, "--no-sync"],
                 check=False,
@@ -255,10 +255,9 @@ class EmbeddedPostgres:
                 env=_environment() | variables,
                 cwd="/",
             )
-        if done.returncode != 0:
-            shutil.rmtree(draft, ignore_errors=True)
-            raise RuntimeError(f"initdb failed: {done.stderr.decode(errors='replace').strip()}")
-        _sync_tree(draft)
+            if done.returncode != 0:
+                shutil.rmtree(draft, ignore_errors=True)
+                raise RuntimeError(f"initdb failed: {done.stderr.decode(errors='replace').strip()}")
         draft.rename(self.data)
         database_path.sync_directory(self.data.parent)
 
@@ -368,12 +367,6 @@ class EmbeddedPostgres:
         if sqlstate != postgres_failure.LOCK_FILE_EXISTS:
             message = f"PostgreSQL ended with exit code {self.process.returncode}: {words}"
             raise postgres_failure.error_for(sqlstate, message)
-
-
-def _sync_tree(top: Path) -> None:
-    """Flush a thousand small files together; initdb would wait for each in turn."""
-    with ThreadPoolExecutor(16) as pool:
-        list(pool.map(database_path.sync_directory, [top, *top.rglob("*")]))
 
 
 def is_alive(server: psutil.Process | subprocess.Popen[bytes] | None) -> bool:

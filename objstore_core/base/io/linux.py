@@ -46,6 +46,11 @@ def exchange(one: Path, other: Path) -> None:
         raise
 
 
+def sync_file_system(fd: int) -> None:
+    """Like an fsync of every file on the descriptor's file system (syncfs(2))."""
+    _system_call("syncfs", fd)
+
+
 def tune_tcp(sock: socket.socket, option: int, value: int) -> None:
     """Set an option that the connection can work without. Sandboxed kernels refuse some."""
     with suppress(OSError, ValueError):  # uvloop raises ValueError for a closed socket
