@@ -13,11 +13,13 @@ class Step:
     """One unit is done and may be forgotten: work resumes after it, from `cursor`.
 
     Without a cursor it resumes from the beginning; a full time slice does not end the run there.
+    With `rest_s`, the run ends there, and the job waits so long in the queue.
     """
 
     done: int
     total: int | None = None
     cursor: Any = None
+    rest_s: float = 0.0
 
 
 class NotYet(Exception):

@@ -64,7 +64,7 @@ def let_urgent_pass(job_id: UUID, cursor: object) -> Iterator[Step]:
         cursor is None
         and urgent.filter(state=READY, sent_at__isnull=False).exists()
         and not urgent.filter(pk=job_id).exists()
-        and _has_active_clients()
+        and has_active_clients()
     ):
         yield Step(done=0, cursor="gave way")
         raise NotYet("a more urgent repair goes first", after_s=0)
@@ -73,13 +73,14 @@ def let_urgent_pass(job_id: UUID, cursor: object) -> Iterator[Step]:
 def rest(worked_s: float, spare_shards: int, step: Step) -> Iterator[Step]:
     """Wait after the repair of a segment that had `spare_shards`, yielding `step` meanwhile."""
     left_s = min(worked_s * REST_FACTOR, MAX_REST_S) if spare_shards >= SAFE_SPARE_SHARDS else 0
-    while left_s > 0 and _has_active_clients() and _can_wait():
+    while left_s > 0 and has_active_clients() and _can_wait():
         time.sleep(min(left_s, _CHECK_EVERY_S))
         left_s -= _CHECK_EVERY_S
         yield step
 
 
-def _has_active_clients() -> bool:
+def has_active_clients() -> bool:
+    """Whether clients have kept the store busy for about the last minute."""
     [(mean,)] = statements.rows(
         _REQUESTS_IN_PROGRESS,
         durations_s=[*LATENCY_BOUNDS_S, LATENCY_BOUNDS_S[-1]],

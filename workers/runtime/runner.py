@@ -182,6 +182,8 @@ class _Run:
             ended = CANCELLED
         elif lease.paused or lease.family_paused:
             ended = "paused"
+        elif step.rest_s:
+            raise NotYet("leaving the disk to clients", after_s=step.rest_s)
         elif is_over or stopping.is_requested():
             ended = "to be continued"
         else:

@@ -14,6 +14,7 @@ from uuid import UUID
 
 from objstore_core.base.errors import BadFormat, StoreError
 from storage_nodes.erasure.striping import BLOCK
+from storage_nodes.formats.blocks import checksums
 from storage_nodes.formats.pack_format import (
     RECORD_HEADER,
     SegmentRecords,
@@ -116,13 +117,14 @@ class _Copy:
         header = await self._take(position, RECORD_HEADER)
         if not self._is_header(header, length, position):
             raise Bad("corrupt", f"The header of the record at {position} failed verification.")
-        table = await self._take(body + length, table_length(length))
+        salt, table = self._records.salt(position), b""
         for start in range(0, length, PIECE):
             piece = await self._take(body + start, min(PIECE, length - start))
-            first = start // BLOCK
-            if not self._records.verify_blocks(piece, first, table[4 * first :], position):
-                raise Bad("corrupt", f"The record at {position} failed verification.")
-            self._throttle.tally.blocks += -(-len(piece) // BLOCK)
+            table += checksums(piece, salt, start // BLOCK)
+        # Last, as in the file, so that a disk need not seek.
+        if table != await self._take(body + length, table_length(length)):
+            raise Bad("corrupt", f"The record at {position} failed verification.")
+        self._throttle.tally.blocks += -(-length // BLOCK)
         self._throttle.tally.records += 1
 
     def _is_header(self, header: bytes, length: int, position: int) -> bool:
@@ -135,10 +137,12 @@ class _Copy:
         """Bytes of the address space; small pieces that follow one another come in one trip."""
         at = position - self._start
         if not 0 <= at <= at + length <= len(self._held):
-            want = max(length, PIECE)
-            self._held = await self._reader.read(HEADER_SIZE + position, want)
-            self._start, at = position, 0
-            await self._throttle.took(len(self._held))
+            kept = self._held[at:] if at >= 0 else b""
+            offset = HEADER_SIZE + position + len(kept)
+            # Up to a block's end, because direct I/O would read a part of one twice.
+            more = await self._reader.read(offset, max(length, PIECE) + -offset % BLOCK)
+            self._held, self._start, at = kept + more, position, 0
+            await self._throttle.took(len(more))
         if len(self._held) - at < length:
             ends = self._start + len(self._held)
             raise Bad("truncated", f"Truncated inside a record, at segment offset {ends}.")

@@ -128,3 +128,13 @@ def test_a_family_nobody_handles_is_said_on_the_row():
 
         assert run_job(one) == "gave up"
         assert job(one).last_error == "no handler for job type orphan"
+
+
+def test_a_step_gets_its_rest_even_at_the_end_of_a_time_slice():
+    def resting(subject: str, cursor: Any, context: Context) -> Iterator[Step]:
+        yield Step(done=1, cursor="kept", rest_s=300)
+
+    with family("resting", resting, slice_s=1e-9) as made:
+        one = owe(made)
+        assert [run_job(one), run_job(one)] == ["not yet", "not due"]
+        assert (job(one).cursor, job(one).attempts) == ("kept", 0)

@@ -38,6 +38,7 @@ from workers.helpers import salvaging
 from workers.helpers.adoption import layout_of
 from workers.helpers.storage import Storage, run, storage
 from workers.runtime.context import Context
+from workers.runtime.disk_share import REST_FACTOR, DiskShare
 from workers.runtime.pacing import DutyCycle, RateLimit
 from workers.runtime.registry import handles
 
@@ -75,7 +76,8 @@ def scrub(subject: str, cursor: Any, context: Context) -> Iterator[Step]:
         "total": layouts.count(*selection),
         "cost": 0 if subject else statements.one(_COST),
     }
-    limit = RateLimit(max(settings.scrub_rate, 3 * cursor["cost"] / settings.scrub_period_s))
+    needed_rate = 3 * cursor["cost"] / settings.scrub_period_s
+    limit, disks = RateLimit(max(settings.scrub_rate, needed_rate)), DiskShare()
     for row in layouts.walk(cursor["after"], *selection):
         undecided = cursor.get("undecided", [])
         if not scrub_segment(row, here) and len(undecided) < _MAX_UNDECIDED:
@@ -83,7 +85,13 @@ def scrub(subject: str, cursor: Any, context: Context) -> Iterator[Step]:
         done = cursor["done"] + 1
         cursor = cursor | {"after": str(row.id), "done": done}
         step = Step(done=done, total=max(done, cursor["total"]), cursor=cursor)
-        yield from limit.after(max(row.shard_bytes, MIN_SHARD_BYTES) * len(row.drives), step)
+        cost = max(row.shard_bytes, MIN_SHARD_BYTES) * len(row.drives)
+        # Clients go first, unless the period is at stake or a drive or version is in doubt.
+        if needed_rate and (rest_s := disks.rest_s()):
+            rest_s = min(rest_s, cost / needed_rate - rest_s / REST_FACTOR)
+            if rest_s > cost / settings.scrub_rate:  # otherwise the rate limit is enough
+                step = replace(step, rest_s=rest_s)
+        yield from limit.after(cost, step)
     if cursor.get("undecided") and (subject or context.detail.get("full")):
         for _ in _examine_after_comparison(cursor["undecided"], here, context):
             yield Step(done=cursor["done"], total=cursor["done"], cursor=cursor)

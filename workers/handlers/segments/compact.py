@@ -37,6 +37,7 @@ from workers.helpers.adoption import layout_of
 from workers.helpers.holding import wait_if_held
 from workers.helpers.storage import Storage, run, storage
 from workers.runtime.context import Context
+from workers.runtime.disk_share import DiskShare
 from workers.runtime.registry import handles
 
 log = logging.getLogger(__name__)
@@ -64,17 +65,24 @@ def compact(subject: str, cursor: Any, context: Context) -> Iterator[Step]:
     began = clock.monotonic()
     done = 0
     jobs, share = config().jobs, _threshold()
+    disks = DiskShare()
     while True:
         last, sparse = rewrite.sparse(after, PAGE, share=share, rested_s=jobs.compact_after_s)
         before = done
         for count in merge(sparse, here, context):
             done += count
-            yield Step(done=done, cursor=str(after))
+            # Only after progress, because the page is then begun again.
+            rest_s = disks.rest_s() if count and not _is_space_short() else 0.0
+            yield Step(done=done, cursor=str(after), rest_s=rest_s)
         after = last or UUID(int=0)
         yield Step(done=done, cursor=str(after))
         is_over = clock.monotonic() - began > (BUSY_S if done > before else ROUND_S)
         if last is None or (is_over and not is_full):
             return
+
+
+def _is_space_short() -> bool:
+    return any(room < size / 4 for size, room in statements.rows(_ROOM))
 
 
 def _threshold() -> float:

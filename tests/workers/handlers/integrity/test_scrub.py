@@ -158,3 +158,12 @@ def test_an_open_pack_is_sealed_for_repair_only_if_it_lacks_a_copy(drives):
 
     assert layouts.segment(intact.id).state == "open"
     assert layouts.known_damage(layouts.segment(damaged.id)) == {1: "missing"}
+
+
+def test_only_a_pass_with_time_to_spare_rests_for_clients(drives, monkeypatch):
+    row = stored(drives)
+    monkeypatch.setattr(scrub.DiskShare, "rest_s", lambda _: 8.0)
+    assert next(scrub.scrub("", None, Claim(full=True))).rest_s == 8
+    assert next(scrub.scrub(f"drive:{row.drives[0]}", None, Claim())).rest_s == 0
+    monkeypatch.setattr(scrub, "_COST", f"SELECT {1 << 45}")
+    assert next(scrub.scrub("", None, Claim(full=True))).rest_s == 0

@@ -11,7 +11,7 @@ from objstore_core.base.errors import DriveFull
 from tests.support.coded import payload_of
 from tests.support.drives import SealedPack, located
 from tests.support.sparse import coded_packs, leave, state
-from tests.support.work import perform
+from tests.support.work import Claim, perform
 from workers.handlers.segments import compact, encode
 from workers.helpers import targets
 
@@ -78,3 +78,19 @@ def test_young_segments_and_those_in_use_stay_as_they_are(drives):
         perform(compact.compact)
 
     assert drives.files() == files
+
+
+def test_it_rests_for_clients_after_progress_unless_space_is_short(drives, monkeypatch):
+    packs = coded_packs(drives, 3)
+    for pack in packs:
+        leave(pack, 1)
+    monkeypatch.setattr(compact, "WORTH_BYTES", 0)
+    monkeypatch.setattr(targets, "MOST_EXTENTS", 1)
+    monkeypatch.setattr(compact.DiskShare, "rest_s", lambda _: 8.0)
+    monkeypatch.setattr(compact, "_ROOM", "SELECT 100, 30")
+    assert next(compact.compact("", None, Claim())).rest_s == 8
+    assert [state(pack.id) for pack in packs] == ["dead", "stored", "stored"]
+
+    monkeypatch.setattr(compact, "_ROOM", "SELECT 100, 20")
+    assert not any(step.rest_s for step in compact.compact("", None, Claim()))
+    assert [state(pack.id) for pack in packs] == ["dead"] * 3
