@@ -131,6 +131,7 @@ class Drive:
         self.device = volume.device if volume else os.fstat(root.fd).st_dev
         self.disks = volume.disks if volume else ()
         self.stalls = Stalls(self.disks)
+        self.overwrites_in_place = volume is not None and volume.overwrites_in_place
         self._takes_read_advice = not volume or volume.takes_read_advice
         self._promised = PromisedSpace()
         self._ballast = DriveBallast(root) if has_ballast else None

@@ -221,7 +221,7 @@ class _Connection:
         file = drive.create(name, purpose, arguments.get("size"), payload)
         if not file.published:
             self._files[arguments["file"]] = file
-        return None, drive.descriptor(file)
+        return {"in_place": drive.overwrites_in_place}, drive.descriptor(file)
 
     def _abandon(self, arguments: dict[str, Any]) -> None:
         file = self._files.pop(arguments["file"], None)

@@ -86,7 +86,7 @@ class LocalShardStore:
         handle = secrets.token_hex(16)
         arguments = {"purpose": purpose, "size": size_bytes, "file": handle}
         try:
-            _, fd = await link.ask(
+            traits, fd = await link.ask(
                 "create", name, arguments, timeout_s=self.timeout_s, payload=bytes(header)
             )
         except (NodeUnreachable, asyncio.CancelledError):
@@ -106,6 +106,7 @@ class LocalShardStore:
             stamp,
             end=len(header),
             published=published,
+            zero_up_to=(size_bytes or 0) if published and traits and traits["in_place"] else 0,
         )
 
     async def open(self, name: FileName, *, trashed: bool = False) -> LocalShardReader:

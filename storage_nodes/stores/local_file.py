@@ -32,6 +32,7 @@ from storage_nodes.node.disk import (
 )
 from storage_nodes.stores.base import Buffer
 from storage_nodes.stores.link import Link
+from storage_nodes.stores.zero_fill import ZeroFill
 
 # When a body lets drives wait so long between two writes, they may as well begin with the first.
 # One whose bytes are all there is synced at once: beginning before costs more than it saves.
@@ -68,7 +69,9 @@ class LocalShardFile:
         *,
         end: int,
         published: bool,
+        zero_up_to: int = 0,
     ) -> None:
+        """Up to `zero_up_to`, the file is preallocated and worth filling ahead of small appends."""
         self.name = name
         self._store = store
         self._link = link
@@ -80,7 +83,13 @@ class LocalShardFile:
         self._end = end  # of what was written, or may have been
         # Whether all that was written so far is durable. A pack comes with a durable header.
         self._is_durable = published
+        self._zero_fill = ZeroFill(zero_up_to)
         self._written_at = clock.monotonic()
+
+    @property
+    def flushes_slowly(self) -> bool:
+        """Whether a flush costs so much that appends should wait to share one."""
+        return self._zero_fill.is_disk_slow
 
     async def write(self, offset: int, buffers: Sequence[Buffer], *, sync: bool = False) -> None:
         await self._aside(offset, buffers, sync)
@@ -154,7 +163,9 @@ class LocalShardFile:
         self, fd: OwnedFd, offset: int, buffers: Sequence[Buffer], sync: bool, in_one: bool
     ) -> None:
         if in_one:
-            self._store.disk.write_durably(fd.fd, offset, buffers)
+            padded, began = self._zero_fill.pad(offset, buffers, self._end), clock.monotonic()
+            self._store.disk.write_durably(fd.fd, offset, padded)
+            self._zero_fill.record(self._end - offset, clock.monotonic() - began)
             return
         disk = self._store.disk
         is_slow = clock.monotonic() - self._written_at > _PAUSE_S

@@ -49,6 +49,11 @@ class Volume:
         return self.is_local and self.kind != "zfs"
 
     @property
+    def overwrites_in_place(self) -> bool:
+        """Whether writing a block again needs no commit of its journal, unlike the first write."""
+        return self.kind in ("ext3", "ext4", "xfs")
+
+    @property
     def text(self) -> str:
         """One line, such as `ext4 at /data, on sda`."""
         disks = ", ".join(self.disks) or "an unknown disk"

@@ -1,6 +1,6 @@
 """One open pack segment: many small bodies appended in groups, each durable before it is answered.
 
-While one group is being made durable the next gathers; nobody waits for a timer. All copies get
+While one group is being made durable the next gathers; only a hard disk lingers. All copies get
 the same groups in the same order. An append is answered when as many copies hold its group as its
 bucket asks for, and no slower copy delays the next group, up to a bound.
 
@@ -13,6 +13,7 @@ Not here: rows and leases (`packs`), records (`pack_format`), one drive's queue 
 
 import asyncio
 from collections.abc import Callable, Sequence
+from functools import partial
 from typing import Protocol
 from uuid import UUID
 
@@ -44,6 +45,10 @@ BACKLOG_BYTES = 16 << 20
 STALL_S = 12.0
 # How long a drive may take to end what it is doing when its copy is closed.
 CLOSE_S = 5.0
+# On a hard disk, this allows for a commit and for the next request of its client.
+LINGER_S = 0.025
+# A group of this size shares its flush well enough.
+LINGER_RECORDS, LINGER_BYTES = 16, 1 << 20
 
 MID_GROUP = declare(
     "pack.mid-group", point="C15", doc="one copy of a group durable, not the others"
@@ -94,6 +99,7 @@ class Pack:
         self._reserved = 0  # bytes of what is gathered
         self._pending: list[Group] = []  # sent, and somebody still waits for them
         self._is_scheduled = False
+        self._expected = 0  # appends that the next group waits for
         self._is_watching = False
         self._quiet: asyncio.Future[None] | None = None
         self.drives = [drive_id for drive_id, _ in files]
@@ -199,6 +205,8 @@ class Pack:
             return
         if any(c.queued_bytes > BACKLOG_BYTES for c in self._copies if not c.is_closed):
             return
+        if len(self._gathered) < self._expected and self._reserved < LINGER_BYTES:
+            return
         if load.is_alone and len(self._gathered) == 1:
             self._send()
             return
@@ -209,6 +217,7 @@ class Pack:
         self._is_scheduled = False
         if not self._gathered:
             return
+        self._expected = 0
         group = self._compose()
         if not group.waiting:
             self._pump()
@@ -252,12 +261,28 @@ class Pack:
             group.durable += 1
             if group.durable == 1:
                 MID_GROUP.hit()
+            if group.durable == self._quorum and getattr(copy.file, "flushes_slowly", False):
+                self._linger(len(group.waiting))
             if group.waiting:
                 self._answer(group)
             if group.durable == self._quorum:
                 group.quorum_at = clock.monotonic()
         self._pump()
         self._check_quiet()
+
+    def _linger(self, answered: int) -> None:
+        """Let the clients that are answered now join those that wait.
+
+        Otherwise they would stay two groups, whose flushes and commits take turns on the disk.
+        """
+        self._expected = min(answered + len(self._gathered), LINGER_RECORDS)
+        if self._expected > 1:
+            self._later(LINGER_S, partial(self._stop_lingering, self._tail))
+
+    def _stop_lingering(self, tail: int) -> None:
+        if tail == self._tail:
+            self._expected = 0
+            self._pump()
 
     def _answer(self, group: Group) -> None:
         durable = group.durable

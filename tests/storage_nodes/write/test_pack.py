@@ -179,3 +179,23 @@ async def test_a_large_payload_in_pieces_is_one_record(bench: PackBench) -> None
     record = bench.copy(0)[: record_length(200_007)]
     assert bytes(parse_record(record, SEGMENT, result.offset)) == b"".join(pieces)
     assert bench.pack.size == aligned(record_length(200_007), 4096)
+
+
+@pytest.mark.parametrize("comes_back", [True, False])
+async def test_on_a_slow_disk_a_group_waits_briefly_for_the_last_ones_clients(bench, comes_back):
+    for copy in bench.pack._copies:
+        copy.file.flushes_slowly = True
+    for _ in range(2):  # a lone client never waits
+        await stored(bench.append(b"alone"))
+    await asyncio.gather(bench.append(b"a"), bench.append(b"b"))
+    early = bench.append(b"a")
+    for _ in range(50):
+        await asyncio.sleep(0)
+    assert bench.writes(1) == 3
+
+    if comes_back:
+        await stored(bench.append(b"b"))
+    else:
+        bench.timer.fire()
+    await stored(early)
+    assert bench.writes(1) == 4
