@@ -39,6 +39,7 @@ def _options() -> argparse.Namespace:
         help="seconds of each sustained load; 0 skips them",
     )
     parser.add_argument("--no-one-disk", action="store_true", help="skip benchmarks.defaults")
+    parser.add_argument("--no-hard-disk", action="store_true", help="skip benchmarks.hard_disk")
     options = parser.parse_args()
     if min(options.runs, options.conc, options.seconds) <= 0:
         parser.error("--runs, --conc and --seconds must be above 0")
@@ -86,6 +87,10 @@ def main() -> int:
         peers = ",".join(peer.name for peer in options.peers)
         command = [sys.executable, "-m", "benchmarks.defaults", f"--peers={peers}"]
         command += [f"--{name}={vars(options)[name]}" for name in ("sizes", "seconds", "runs")]
+        statuses.append(subprocess.run(command, check=False).returncode)
+    if has_own_store and not options.no_hard_disk:
+        command = [sys.executable, "-m", "benchmarks.hard_disk"]
+        command += [] if PEERS["minio"] in options.peers else ["--alone"]
         statuses.append(subprocess.run(command, check=False).returncode)
     if has_own_store and options.sustained_s > 0:
         command = [sys.executable, "-m", "benchmarks.sustained", f"--conc={options.conc}"]
