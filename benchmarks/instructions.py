@@ -19,6 +19,7 @@ import time
 from collections import Counter
 from contextlib import ExitStack
 from dataclasses import replace
+from itertools import product
 from pathlib import Path
 
 import psutil
@@ -55,7 +56,7 @@ int epoll_wait(int fd, void *events, int most, int timeout) {
 # The last level stands for a core's own cache, since other programs share the next.
 _CACHES = ("--cache-sim=yes", "--I1=32768,8,64", "--D1=32768,8,64", "--LL=1048576,16,64")
 _BACKENDS = (
-    "SELECT pid FROM pg_stat_activity WHERE usename = 'measured' AND query ~ 'find_|commit_'"
+    "SELECT pid FROM pg_stat_activity WHERE usename = 'measured' AND query ~ 'find_|commit_|_epoch'"
 )
 _PAUSE = """
 INSERT INTO job_family (name, paused, changed) SELECT unnest(%s::text[]), true, now()
@@ -181,19 +182,19 @@ def main() -> None:
     with ExitStack() as cleanup:
         signer, pids, dumps = _start(cleanup)
         _collect(pids, dumps, None, "")
-        for method in _METHODS:
-            asyncio.run(_send(signer, method, range(5)))
-        _collect(pids, dumps, None, "")
-        for run in range(options.runs):
-            for method in _METHODS:
-                asyncio.run(
-                    _send(signer, method, range(run * 10**6, run * 10**6 + options.requests))
-                )
-                totals = _collect(pids, dumps, options.keep, method)
-                if (run, method) == (0, "PUT"):
-                    print(table_row(["Thousands", *totals]), table_row(["---"] * 5), sep="\n")
-                cells = (f"{count / options.requests / 1000:.1f}" for count in totals.values())
-                print(table_row([method, *cells]), flush=True)
+        for run, method in product(range(options.runs), _METHODS):
+            for other in _METHODS:  # this also keeps the database connections open
+                asyncio.run(_send(signer, other, range(1)))
+            _collect(pids, dumps, None, "")
+            began = time.monotonic()
+            asyncio.run(_send(signer, method, range(1, 1 + options.requests)))
+            totals = _collect(pids, dumps, options.keep, method)
+            time.sleep(time.monotonic() - began)
+            totals.subtract(_collect(pids, dumps, None, ""))  # what timers cost in that time
+            if (run, method) == (0, "PUT"):
+                print(table_row(["Thousands", *totals]), table_row(["---"] * 5), sep="\n")
+            cells = (f"{count / options.requests / 1000:.1f}" for count in totals.values())
+            print(table_row([method, *cells]), flush=True)
 
 
 if __name__ == "__main__":

@@ -11,6 +11,7 @@ from __future__ import annotations
 
 from collections import OrderedDict
 from collections.abc import Awaitable, Callable
+from time import monotonic
 from typing import Any, NamedTuple, NoReturn
 from uuid import UUID
 
@@ -19,6 +20,7 @@ import orjson
 from buckets.directory import COPIES
 from buckets.values import BucketView
 from objects.metadata import version_aliases
+from objects.metadata.access_epoch import Epochs, Names
 from objects.metadata.found import Found, Question, VersionView, locations_of
 from objects.metadata.identities import Remembered
 from objects.metadata.long_lists import LongLists, Texts
@@ -43,6 +45,17 @@ _ANY = b"SELECT * FROM find_any($1)"
 _CURRENT = b"SELECT * FROM find_current($1)"
 _WHO = b"SELECT * FROM find_who($1)"
 _ONE = b"SELECT * FROM find_one($1, $2, $3)"
+# For a caller and a bucket that the access epoch confirms.
+_EPOCH = b"SELECT access_epoch()"
+_ONE_KNOWN = (
+    b"SELECT access_epoch(), v.* FROM (SELECT) one LEFT JOIN current_version($1, $2) v ON true"
+)
+_KNOWN = b"""
+SELECT access_epoch(), v.* FROM json_array_elements_text($2) WITH ORDINALITY AS q (key, place)
+  LEFT JOIN LATERAL current_version($1, q.key) v ON true ORDER BY q.place
+"""
+# Beyond this, what `find_current` saves on each row outweighs its longer set-up.
+_MAX_KNOWN = 16
 _LOCATIONS = "SELECT locate(%s)"
 _REST = "SELECT parts, locations FROM find_rest(%s)"
 # The columns that the answer may cut short, and how: see sql/lookup.sql.
@@ -66,16 +79,23 @@ class _Standing(NamedTuple):
 
 # A row, and the cached caller and bucket if they are of the row's revisions.
 _Answer = tuple[_Standing | None, Row]
-# An access key and a bucket.
-_Names = tuple[str | None, str | None]
 
 
 class Lookups:
     """The look-ups of one process."""
 
     __slots__ = (
-        "_asked", "_buckets", "_callers", "_guard", "_is_asking_alone", "_lanes", "_long",
-        "_standings", "_versions", "screen",
+        "_asked",
+        "_buckets",
+        "_callers",
+        "_epochs",
+        "_guard",
+        "_is_asking_alone",
+        "_lanes",
+        "_long",
+        "_standings",
+        "_versions",
+        "screen",
     )  # fmt: skip
 
     def __init__(
@@ -89,6 +109,7 @@ class Lookups:
         self._callers = callers
         self._buckets = buckets
         self._is_asking_alone = False
+        self._epochs = Epochs(lanes)
         self._long = LongLists(self._rest)
         self._versions = VersionCache()
         # In a namespace, this decides what clients see of a bucket that is missing or only a copy.
@@ -177,6 +198,25 @@ class Lookups:
     async def _send(self, questions: list[Question]) -> list[_Answer]:
         metrics.lookup_batches.add()
         metrics.lookup_rows.add(by=len(questions))
+        first, period = questions[0], self._epochs.period
+        names = first.access_key, first.bucket
+        revisions = period.confirmed.get(names)
+        if revisions and monotonic() < period.until and (short := _shortened(questions, revisions)):
+            rows = await self._lanes.call(LOOKUP, *short)
+            if rows[0][0] == period.epoch:
+                standing = self._current(names, revisions, len(questions))
+                if short[0] is _EPOCH:
+                    return [(standing, revisions)] * len(questions)
+                return [(standing, revisions + row[1:]) for row in rows]
+            period.until = 0.0
+        period = await self._epochs.before_full_lookup()
+        answers = await self._send_full(questions)
+        # The epoch does not cover temporary credentials, whose names have a colon.
+        if (standing := answers[0][0]) and period.until and ":" not in (first.access_key or ""):
+            period.confirmed[names] = standing.revisions
+        return answers
+
+    async def _send_full(self, questions: list[Question]) -> list[_Answer]:
         first = questions[0]
         if len(questions) == 1 and first.key and first.bucket and first.version is None:
             credential = None if first.access_key is None else first.access_key.encode()
@@ -185,7 +225,7 @@ class Lookups:
                 return [(self._current((first.access_key, first.bucket), rows[0], 1), rows[0])]
         return await self._send_batch(questions)
 
-    def _current(self, names: _Names, row: Row, uses: int) -> _Standing | None:
+    def _current(self, names: Names, row: Row, uses: int) -> _Standing | None:
         """The cached caller and bucket, if they are of the row's revisions."""
         standing = self._standings.get(names)
         if standing is None or standing.revisions != row[:6]:
@@ -259,6 +299,26 @@ class Lookups:
         else:
             self._standings.pop((question.access_key, question.bucket), None)
         return standing
+
+
+def _shortened(questions: list[Question], revisions: Row) -> tuple[bytes, tuple[bytes, ...]] | None:
+    """A statement and its parameters, if one caller asks about one bucket's current versions."""
+    first = questions[0]
+    for one in questions:
+        if (
+            one.version is not None
+            or one.bucket != first.bucket
+            or one.access_key != first.access_key
+        ):
+            return None
+    if len(questions) == 1 and first.key is not None:
+        return _ONE_KNOWN, (revisions[3].encode(), first.key.encode())
+    keys = [one.key for one in questions]
+    if keys.count(None) == len(keys):
+        return _EPOCH, ()
+    return (
+        (_KNOWN, (revisions[3].encode(), orjson.dumps(keys))) if len(keys) <= _MAX_KNOWN else None
+    )
 
 
 def _is_cut_short(row: Row) -> bool:

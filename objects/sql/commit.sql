@@ -17,8 +17,8 @@
 
 -- Whether the configuration a decision was made with is still the current one; NULL versioning: no bucket.
 -- `limited`: the bucket or its tenant has a quota (quotas.sql).
-CREATE OR REPLACE FUNCTION check_decision(
-    decision jsonb, OUT holds boolean, OUT versioning text, OUT limited boolean
+CREATE OR REPLACE FUNCTION examine_decision(
+    decision jsonb, OUT holds boolean, OUT versioning text, OUT limited boolean, OUT is_leased boolean
 ) LANGUAGE plpgsql STABLE AS $$
 BEGIN
     IF decision ? 'key' THEN
@@ -32,8 +32,8 @@ BEGIN
                AND (b.needs_lease IS NOT TRUE OR namespace_may_write(b.id)),
                b.versioning,
                coalesce(b.quota_bytes, b.quota_objects, o.quota_bytes, o.quota_objects) IS NOT NULL
-               OR shares_quota(b.tenant_id, b.container_name) IS TRUE
-        INTO holds, versioning, limited
+               OR shares_quota(b.tenant_id, b.container_name) IS TRUE, b.needs_lease
+        INTO holds, versioning, limited, is_leased
         FROM bucket b
         CROSS JOIN LATERAL (SELECT revision, quota_bytes, quota_objects FROM tenant WHERE id = b.tenant_id OFFSET 0) o
         LEFT JOIN caller_revisions(decision ->> 'key') c ON true
@@ -46,8 +46,8 @@ BEGIN
                AND (b.needs_lease IS NOT TRUE OR namespace_may_write(b.id)),
                b.versioning,
                coalesce(b.quota_bytes, b.quota_objects, o.quota_bytes, o.quota_objects) IS NOT NULL
-               OR shares_quota(b.tenant_id, b.container_name) IS TRUE
-        INTO holds, versioning, limited
+               OR shares_quota(b.tenant_id, b.container_name) IS TRUE, b.needs_lease
+        INTO holds, versioning, limited, is_leased
         FROM bucket b, LATERAL (SELECT * FROM tenant WHERE id = b.tenant_id OFFSET 0) o
         WHERE b.id = (decision ->> 'bucket')::uuid;
     ELSE

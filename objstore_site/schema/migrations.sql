@@ -2676,8 +2676,8 @@ $$;
 
 -- Whether the configuration a decision was made with is still the current one; NULL versioning: no bucket.
 -- `limited`: the bucket or its tenant has a quota (quotas.sql).
-CREATE OR REPLACE FUNCTION check_decision(
-    decision jsonb, OUT holds boolean, OUT versioning text, OUT limited boolean
+CREATE OR REPLACE FUNCTION examine_decision(
+    decision jsonb, OUT holds boolean, OUT versioning text, OUT limited boolean, OUT is_leased boolean
 ) LANGUAGE plpgsql STABLE AS $$
 BEGIN
     IF decision ? 'key' THEN
@@ -2691,8 +2691,8 @@ BEGIN
                AND (b.needs_lease IS NOT TRUE OR namespace_may_write(b.id)),
                b.versioning,
                coalesce(b.quota_bytes, b.quota_objects, o.quota_bytes, o.quota_objects) IS NOT NULL
-               OR shares_quota(b.tenant_id, b.container_name) IS TRUE
-        INTO holds, versioning, limited
+               OR shares_quota(b.tenant_id, b.container_name) IS TRUE, b.needs_lease
+        INTO holds, versioning, limited, is_leased
         FROM bucket b
         CROSS JOIN LATERAL (SELECT revision, quota_bytes, quota_objects FROM tenant WHERE id = b.tenant_id OFFSET 0) o
         LEFT JOIN caller_revisions(decision ->> 'key') c ON true
@@ -2705,8 +2705,8 @@ BEGIN
                AND (b.needs_lease IS NOT TRUE OR namespace_may_write(b.id)),
                b.versioning,
                coalesce(b.quota_bytes, b.quota_objects, o.quota_bytes, o.quota_objects) IS NOT NULL
-               OR shares_quota(b.tenant_id, b.container_name) IS TRUE
-        INTO holds, versioning, limited
+               OR shares_quota(b.tenant_id, b.container_name) IS TRUE, b.needs_lease
+        INTO holds, versioning, limited, is_leased
         FROM bucket b, LATERAL (SELECT * FROM tenant WHERE id = b.tenant_id OFFSET 0) o
         WHERE b.id = (decision ->> 'bucket')::uuid;
     ELSE
@@ -4351,8 +4351,8 @@ $$;
 
 -- Whether the configuration a decision was made with is still the current one; NULL versioning: no bucket.
 -- `limited`: the bucket or its tenant has a quota (quotas.sql).
-CREATE OR REPLACE FUNCTION check_decision(
-    decision jsonb, OUT holds boolean, OUT versioning text, OUT limited boolean
+CREATE OR REPLACE FUNCTION examine_decision(
+    decision jsonb, OUT holds boolean, OUT versioning text, OUT limited boolean, OUT is_leased boolean
 ) LANGUAGE plpgsql STABLE AS $$
 BEGIN
     IF decision ? 'key' THEN
@@ -4366,8 +4366,8 @@ BEGIN
                AND (b.needs_lease IS NOT TRUE OR namespace_may_write(b.id)),
                b.versioning,
                coalesce(b.quota_bytes, b.quota_objects, o.quota_bytes, o.quota_objects) IS NOT NULL
-               OR shares_quota(b.tenant_id, b.container_name) IS TRUE
-        INTO holds, versioning, limited
+               OR shares_quota(b.tenant_id, b.container_name) IS TRUE, b.needs_lease
+        INTO holds, versioning, limited, is_leased
         FROM bucket b
         CROSS JOIN LATERAL (SELECT revision, quota_bytes, quota_objects FROM tenant WHERE id = b.tenant_id OFFSET 0) o
         LEFT JOIN caller_revisions(decision ->> 'key') c ON true
@@ -4380,8 +4380,8 @@ BEGIN
                AND (b.needs_lease IS NOT TRUE OR namespace_may_write(b.id)),
                b.versioning,
                coalesce(b.quota_bytes, b.quota_objects, o.quota_bytes, o.quota_objects) IS NOT NULL
-               OR shares_quota(b.tenant_id, b.container_name) IS TRUE
-        INTO holds, versioning, limited
+               OR shares_quota(b.tenant_id, b.container_name) IS TRUE, b.needs_lease
+        INTO holds, versioning, limited, is_leased
         FROM bucket b, LATERAL (SELECT * FROM tenant WHERE id = b.tenant_id OFFSET 0) o
         WHERE b.id = (decision ->> 'bucket')::uuid;
     ELSE
@@ -5247,6 +5247,28 @@ CREATE TABLE missed_delete (
     created timestamptz NOT NULL
 );
 CREATE INDEX missed_delete_key ON missed_delete (bucket_id, key);
+
+-- migration objects.0017_access_epoch
+CREATE SEQUENCE access_epoch_seq;
+SELECT nextval('access_epoch_seq');
+CREATE OR REPLACE FUNCTION raise_access_epoch() RETURNS trigger LANGUAGE plpgsql
+    AS 'BEGIN RETURN NULL; END';
+
+CREATE TRIGGER access_epoch AFTER INSERT OR UPDATE OR DELETE ON tenant
+    FOR EACH ROW EXECUTE FUNCTION raise_access_epoch();
+ALTER TABLE tenant ENABLE ALWAYS TRIGGER access_epoch;
+
+CREATE TRIGGER access_epoch AFTER INSERT OR UPDATE OR DELETE ON account_user
+    FOR EACH ROW EXECUTE FUNCTION raise_access_epoch();
+ALTER TABLE account_user ENABLE ALWAYS TRIGGER access_epoch;
+
+CREATE TRIGGER access_epoch AFTER INSERT OR UPDATE OR DELETE ON access_key
+    FOR EACH ROW EXECUTE FUNCTION raise_access_epoch();
+ALTER TABLE access_key ENABLE ALWAYS TRIGGER access_epoch;
+
+CREATE TRIGGER access_epoch AFTER INSERT OR UPDATE OR DELETE ON bucket
+    FOR EACH ROW EXECUTE FUNCTION raise_access_epoch();
+ALTER TABLE bucket ENABLE ALWAYS TRIGGER access_epoch;
 
 -- migration objstore_audit.0001_initial
 CREATE TABLE "audit_trail" ("id" uuid NOT NULL PRIMARY KEY, "source_id" uuid NOT NULL, "name" text NOT NULL, "tenant_id" uuid NOT NULL, "account_id" text NOT NULL, "canonical_id" text NOT NULL, "document" jsonb NOT NULL, "backlog" bigint DEFAULT 0 NOT NULL, "last_error" text DEFAULT '' NOT NULL);

@@ -121,6 +121,7 @@ def of_data_path(settings: Database, name: str) -> str:
         "enable_seqscan": "off",
         "enable_hashjoin": "off",
         "enable_mergejoin": "off",
+        "enable_memoize": "off",
     }
     return make_conninfo(**parameters(settings, name, required=required))
 

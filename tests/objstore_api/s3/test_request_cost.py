@@ -17,7 +17,7 @@ from objstore_core.base.io import bridge
 from objstore_core.base.isolation import PACKAGES
 
 # Calls of our own functions, for the root's key and for a user's.
-CALLS = {("PUT", "root"): 191, ("GET", "root"): 133, ("PUT", "user"): 195, ("GET", "user"): 136}
+CALLS = {("PUT", "root"): 191, ("GET", "root"): 134, ("PUT", "user"): 195, ("GET", "user"): 137}
 # Statements that PostgreSQL executes, including those inside functions.
 # A single row has more of them than a batch, but simpler ones.
 STATEMENTS = {("PUT", "batch"): 6, ("PUT", "lone"): 11, ("GET", "lone"): 1}
@@ -25,6 +25,17 @@ STATEMENTS = {("PUT", "batch"): 6, ("PUT", "lone"): 11, ("GET", "lone"): 1}
 
 def request(api, bucket, method):
     assert api.s3(method, f"/{bucket}/key", b"x" * 4096 if method == "PUT" else b"").status == 200
+
+
+@pytest.fixture(autouse=True)
+def lasting_epoch(monkeypatch):
+    monkeypatch.setattr("objects.metadata.access_epoch.VALID_S", 3600)
+    monkeypatch.setattr("objects.metadata.access_epoch.AFTER_LOOKUPS", 1)
+
+
+def warm_up(api, bucket):
+    for method in ("PUT", "GET", "GET", "GET"):
+        request(api, bucket, method)
 
 
 def calls_of(*arguments):
@@ -48,7 +59,7 @@ def test_function_calls_stay_within_their_budget(api, bucket, method, caller):
     if caller == "user":
         resource = f"arn:aws:s3:::{bucket}/*"
         api = api.new_user({"Effect": "Allow", "Action": "s3:*Object", "Resource": resource})
-    request(api, bucket, "PUT")
+    warm_up(api, bucket)
 
     # What all of them have in common leaves out timers and the filling of caches.
     calls = reduce(operator.and_, (calls_of(api, bucket, method) for _ in range(20)))
@@ -85,7 +96,7 @@ def test_sql_statements_stay_within_their_budget(
 ):
     if path == "batch":
         monkeypatch.setattr("objects.metadata.commits._lone_call", lambda row: None)
-    request(api, bucket, "PUT")
+    warm_up(api, bucket)
     statements, call = [], Lanes.call
 
     def counted(lanes, role, statement, parameters, **options):
