@@ -17,6 +17,7 @@ import subprocess
 import sys
 import time
 from collections import Counter
+from collections.abc import Callable
 from contextlib import ExitStack
 from dataclasses import replace
 from itertools import product
@@ -125,7 +126,7 @@ def _collect(pids: dict[int, str], dumps: Path, kept: Path | None, label: str) -
     return totals
 
 
-def _start(cleanup: ExitStack) -> tuple[Signer, dict[int, str], Path]:
+def _start(cleanup: ExitStack) -> tuple[Signer, Callable[[], dict[int, str]], Path]:
     """The store is prepared at full speed. A second gateway then joins it, as its own role."""
     server = peers.Server(Path(sys.prefix), cleanup)
     root, program = server.directory, (sys.executable, str(REPOSITORY / "manage.py"))
@@ -165,9 +166,12 @@ def _start(cleanup: ExitStack) -> tuple[Signer, dict[int, str], Path]:
     gateway.suspend()  # or it would replace its worker at the end
     for method in _METHODS:
         asyncio.run(_send(signer, method, range(_WARM_UP)))
-    pids = {one.pid: "Gateway" for one in gateway.children()}
-    with psycopg.connect(postgres.url()) as connection:
-        pids |= {pid: "PostgreSQL" for (pid,) in connection.execute(_BACKENDS)}
+    observer = cleanup.enter_context(psycopg.connect(postgres.url(), autocommit=True))
+
+    def pids() -> dict[int, str]:
+        backends = {pid: "PostgreSQL" for (pid,) in observer.execute(_BACKENDS)}
+        return {one.pid: "Gateway" for one in gateway.children()} | backends
+
     return signer, pids, dumps
 
 
@@ -181,16 +185,16 @@ def main() -> None:
         sys.exit("This needs Debian's packages valgrind and gcc.")
     with ExitStack() as cleanup:
         signer, pids, dumps = _start(cleanup)
-        _collect(pids, dumps, None, "")
+        _collect(pids(), dumps, None, "")
         for run, method in product(range(options.runs), _METHODS):
             for other in _METHODS:  # this also keeps the database connections open
                 asyncio.run(_send(signer, other, range(1)))
-            _collect(pids, dumps, None, "")
+            _collect(pids(), dumps, None, "")
             began = time.monotonic()
             asyncio.run(_send(signer, method, range(1, 1 + options.requests)))
-            totals = _collect(pids, dumps, options.keep, method)
+            totals = _collect(pids(), dumps, options.keep, method)
             time.sleep(time.monotonic() - began)
-            totals.subtract(_collect(pids, dumps, None, ""))  # what timers cost in that time
+            totals.subtract(_collect(pids(), dumps, None, ""))  # what timers cost in that time
             if (run, method) == (0, "PUT"):
                 print(table_row(["Thousands", *totals]), table_row(["---"] * 5), sep="\n")
             cells = (f"{count / options.requests / 1000:.1f}" for count in totals.values())

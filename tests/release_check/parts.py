@@ -30,6 +30,7 @@ EXTENDED = {
     "extended-recovery": ["cluster/test_recovery_campaign.py"],
     "extended-volumes": ["cluster/test_volumes.py", "cluster/test_accidents.py"],
     "extended-owner": ["cluster/test_owner_is_told.py"],
+    "extended-minio-volume": ["objstore_features/switching/test_*.py"],
     "extended-space": ["cluster/test_space_campaign.py"],
     "extended-cluster-a-l": ["cluster/test_[a-l]*.py"],
     "extended-cluster-m-q": ["cluster/test_[m-q]*.py"],
