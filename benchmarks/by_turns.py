@@ -10,6 +10,8 @@ from __future__ import annotations
 
 import argparse
 import asyncio
+import math
+import operator
 import os
 import statistics
 import sys
@@ -56,7 +58,9 @@ class Asked:
         await once(self._signer, "PUT", f"/{self._bucket}")
         await self.turn("PUT", seconds=3600.0, most=self._keys)
 
-    async def turn(self, method: str, seconds: float, most: int = sys.maxsize) -> Turn:
+    async def turn(
+        self, method: str, seconds: float, most: int = sys.maxsize, connections: int = CONNECTIONS
+    ) -> Turn:
         """Ask for as long, or as often; every answer must be 200."""
         asks = [self._ask(method, number) for number in range(self._keys)]
         if method == "PUT":
@@ -77,7 +81,7 @@ class Asked:
                 done += 1
             connection.close()
 
-        await asyncio.gather(*(client() for _ in range(CONNECTIONS)))
+        await asyncio.gather(*(client() for _ in range(connections)))
         took, own = time.monotonic() - began, time.process_time() - own
         used = processes.cpu_by_role(self._home)
         used.subtract(cpu)
@@ -101,25 +105,33 @@ class Asked:
 
 
 async def compare(
-    homes: Sequence[Path], turns: int, seconds: float, size: int, methods: Sequence[str]
+    homes: Sequence[Path],
+    turns: int,
+    seconds: float,
+    size: int,
+    methods: Sequence[str],
+    *,
+    connections: int = CONNECTIONS,
 ) -> None:
     """Print one row for each method and figure."""
     stores = [Asked(home, size) for home in homes]
     for store in stores:
         await store.prepare()
-    print(table_row(["", "first", "second", "ratio"]))
-    print(table_row(["---"] * 4))
+    print(table_row(["", "first", "second", "ratio", "standard error"]))
+    print(table_row(["---"] * 5))
     for method in methods:
         pairs: list[tuple[Turn, Turn]] = []
         for number in range(turns):
             taken = {}
             for store in stores if number % 2 else stores[::-1]:
-                taken[store] = await store.turn(method, seconds)
+                taken[store] = await store.turn(method, seconds, connections=connections)
             pairs.append((taken[stores[0]], taken[stores[1]]))
         for name in ("per_second", "store_cpu", "gateway_cpu", "client_cpu"):
             first, second = ([getattr(pair[side], name) for pair in pairs] for side in (0, 1))
             means = [f"{statistics.mean(column):,.0f}" for column in (first, second)]
-            print(table_row([f"{method} {name}", *means, ratio(second, first)]))
+            spread = statistics.pstdev(map(operator.sub, second, first))
+            error = spread / math.sqrt(turns) / (statistics.mean(first) or math.nan)
+            print(table_row([f"{method} {name}", *means, ratio(second, first), f"{error:.2f}"]))
 
 
 def main() -> None:
@@ -129,9 +141,12 @@ def main() -> None:
     parser.add_argument("--seconds", type=float, default=0.6, help="how long a turn takes")
     parser.add_argument("--size", default="4k", help="of a body, such as 16m")
     parser.add_argument("--methods", default="PUT,GET,HEAD")
+    parser.add_argument("--conc", type=int, default=CONNECTIONS, help="connections")
     asked = parser.parse_args()
     size, methods = parse_size(asked.size), asked.methods.split(",")
-    asyncio.run(compare(asked.homes, asked.turns, asked.seconds, size, methods))
+    asyncio.run(
+        compare(asked.homes, asked.turns, asked.seconds, size, methods, connections=asked.conc)
+    )
 
 
 if __name__ == "__main__":

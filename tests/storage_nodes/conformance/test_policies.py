@@ -129,6 +129,18 @@ async def test_a_small_body_is_read_back(name: str) -> None:
         assert await store.read(await store.append()) == SMALL
 
 
+async def test_an_uncommitted_record_is_verified_unless_its_commit_will_be_refused():
+    async with opened("rep-2") as store:
+        stored = await store.segments.append("rep-2", "strict", UUID(int=9), SMALL)
+        stored.settle()
+        store.lose([located(store.rows, stored)], (0, 1))
+        with pytest.raises(NotEnoughShards):
+            await store.segments.read_back([stored], "rep-2")
+
+        assert await store.rows.seal(stored.segment_id, stored.epoch, 0, [0, 0])
+        await store.segments.read_back([stored], "rep-2")
+
+
 @pytest.mark.parametrize("name", [*OFFERED, *OTHERS])
 async def test_no_two_shards_share_a_drive(name: str) -> None:
     async with opened(name) as store:
