@@ -17,7 +17,7 @@ from objstore_core.base.errors import DataLost, NotEnoughShards, TierUnavailable
 from objstore_core.base.io import progress
 from objstore_core.base.io.streams import PIECE
 from objstore_core.base.io.window import LARGEST, Window
-from objstore_core.django_helpers.interfaces import SOURCE_STREAM
+from objstore_core.django_helpers import interfaces
 from storage_nodes.located import HAS_LOSSES
 from storage_nodes.read.remote import SPAN_BYTES
 from storage_nodes.read.stream import Stream as DriveStream
@@ -133,7 +133,8 @@ class VersionStream:
         if not locations:
             if self._version.tiering.source is None:
                 return None
-            stream: Stream = SOURCE_STREAM.load()(self._store, self._version, self._at, self._stop)
+            open_source = interfaces.SOURCE_STREAM.load()
+            stream: Stream = open_source(self._store, self._version, self._at, self._stop)
             return stream
         if sum(map(_LENGTH, locations)) < self._version.stored_size:
             return _IncompleteStream(self._store)

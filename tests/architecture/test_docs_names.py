@@ -17,7 +17,7 @@ PAGES = sorted(
     if page.name not in ("commands.md", "configuration.md")  # These are generated.
 )
 # Process titles, constants of a format, and commands of Django and Patroni.
-NOT_COMMANDS = re.compile(r"gateway$|node --number|[a-z ]+ 1$|changepassword|cluster patronictl ")
+NOT_COMMANDS = re.compile(r"gateway$|node --number|[a-z ]+ 1 ?$|changepassword|cluster patronictl ")
 
 
 def found(pattern):

@@ -56,6 +56,7 @@ OWN_TEST = {
     "how-to/failover.md": "tests/manual/test_several_stores.py",
     "how-to/high-availability.md": "tests/manual/test_several_stores.py",
     "how-to/import.md": "tests/manual/test_shared_store.py",
+    "how-to/minio-volume.md": "tests/objstore_features/switching/test_switch.py",
     "how-to/one-disk.md": "tests/manual/test_own_store.py",
     "how-to/own-servers.md": "tests/deploy/check_own_servers.py",
     "how-to/recovery.md": "tests/manual/test_own_store.py",

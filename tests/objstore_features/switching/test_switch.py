@@ -6,6 +6,7 @@ from contextlib import ExitStack
 
 import pytest
 
+from tests.manual.examples import examples
 from tests.support import volumes
 from tests.support.directories import store_directory
 from tests.support.local_store import wait_for
@@ -53,7 +54,9 @@ def test_the_committed_history_is_served_rebuilt_and_converted(root):
     drives, expected = switched.unpack_golden(root)
     before = minio_files(drives)
     with switched_store(drives) as store:
-        assert "plain/sse-c" in store.output_of()
+        output, [example] = store.output_of(), examples("how-to/minio-volume.md")
+        assert "plain/sse-c" in output
+        assert set(example.output.splitlines()) <= set(output.splitlines())
         assert "95 versions" in store.output_of("--dry-run", "--accept-unreadable=1", code=0)
         assert not list(root.glob("*/.objstore"))
         store.output_of("--accept-unreadable=1", OBJSTORE_FAILPOINTS="switch.saved=kill@3")
