@@ -70,6 +70,8 @@ def run(scrub: Scrub) -> Iterator[Step]:
     releases.install()
     try:
         with opened(responsive_paths(row)) as volume:
+            if UUID(volume.layout.deployment_id) != row.id:
+                raise NotYet("These drives hold another MinIO's volume.", after_s=_RETRY_S)
             folders.record_state(config().home, row.state)
             yield from _Conversion(row, volume, scrub).steps()
     except PermissionError as error:

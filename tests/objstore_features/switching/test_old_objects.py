@@ -219,3 +219,14 @@ def test_the_way_back_does_not_end_if_the_copies_cannot_fit(switch, monkeypatch)
     statements.changed("UPDATE version SET size = 1 WHERE key LIKE %s", "%.txt")  # compressed
     service.convert(actor="test")
     assert service.describe()["state"] == "converting"
+
+
+def test_another_volume_at_the_same_paths_is_not_converted(switch, drives):
+    switch()
+    MinioVolume.objects.update(id="0" * 32)
+    before = sorted(drives[0].rglob("*"))
+
+    with pytest.raises(NotYet, match="another MinIO"):
+        convert(drives)
+
+    assert sorted(drives[0].rglob("*")) == before
