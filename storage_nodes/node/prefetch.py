@@ -16,11 +16,9 @@ from time import monotonic
 
 from objstore_core.base.errors import InvalidArgument
 from objstore_core.base.io import linux
-from storage_nodes.stores.base import MAX_RUN_BYTES, SHORT_RUN_BYTES, SHORT_RUNS_AT_ONCE
+from storage_nodes.stores.base import MAX_RUN_BYTES, MAX_TURN_S, SHORT_RUN_BYTES, SHORT_RUNS_AT_ONCE
 
 STEP_BYTES = 1 << 20
-# A failing or overloaded disk gets no more of a run after this time.
-MAX_TURN_S = 0.5
 # Linux cuts each advice to the device's read-ahead or request size, which is at least this.
 _ADVICE_BYTES = 128 << 10
 

@@ -45,6 +45,15 @@ class Damage:
             return False
         return self._until.get((segment_id, epoch, index), 0.0) > clock.monotonic()
 
+    def is_broken(self, segment_id: UUID, epoch: int, index: int) -> bool:
+        """Whether it is avoided for longer than a shard that was merely late."""
+        return self._until.get((segment_id, epoch, index), 0.0) > clock.monotonic() + SLOW_S
+
+    def forget_lateness(self, segment_id: UUID, epoch: int, index: int) -> None:
+        """It will be quick now."""
+        if not self.is_broken(segment_id, epoch, index):
+            self._until.pop((segment_id, epoch, index), None)
+
     def pass_over(self, segment_id: UUID, epoch: int, index: int, for_s: float = QUIET_S) -> None:
         """Its drive does not answer: not the shard's fault, but others are quicker for a while."""
         if len(self._until) >= LIMIT:

@@ -11,7 +11,7 @@ from collections import defaultdict
 from collections.abc import Callable, Iterable, Iterator, Sequence
 from contextlib import suppress
 from dataclasses import dataclass, field
-from typing import NamedTuple
+from typing import NamedTuple, Protocol
 
 from objstore_core.base import clock
 from objstore_core.base.errors import StoreError
@@ -19,7 +19,7 @@ from objstore_core.base.host_limits import memory_bytes
 from storage_nodes.formats.shard_name import ShardName
 from storage_nodes.located import Located
 from storage_nodes.policy import policy
-from storage_nodes.stores.base import MAX_RUN_BYTES, ShardStore
+from storage_nodes.stores.base import MAX_RUN_BYTES, MAX_TURN_S, ShardStore
 
 # At 180 MB/s, a seek of 8 ms then takes a twelfth of the time.
 LONG_RUN_BYTES = 16 << 20
@@ -48,10 +48,21 @@ class FileRange(NamedTuple):
     length: int
 
 
+class Shards(Protocol):
+    """What is needed of `Reader`."""
+
+    def file_ranges(self, located: Located, start: int, stop: int) -> list[FileRange]: ...
+
+    def is_known_bad(self, located: Located, index: int) -> bool: ...
+
+    async def prepare(self, located: Located, cached: FileRange) -> None: ...
+
+
 @dataclass(slots=True)
 class _DriveState:
     # Positive while more than a third of the recent runs were slow.
     slowness: int = 0
+    has_overrun: bool = False
     probe_at: float = 0.0
     progressed_at: float = 0.0
     pending: set[asyncio.Task[float]] = field(default_factory=set)
@@ -71,12 +82,8 @@ Run = dict[asyncio.Task[float], _DriveState]
 class ReadAhead:
     """The runs of one process, and what they have shown about each drive."""
 
-    def __init__(
-        self,
-        store: Callable[[int], ShardStore],
-        file_ranges: Callable[[Located, int, int], list[FileRange]],
-    ) -> None:
-        self._store, self._file_ranges = store, file_ranges
+    def __init__(self, store: Callable[[int], ShardStore], shards: Shards) -> None:
+        self._store, self._shards = store, shards
         self._drives: defaultdict[int, _DriveState] = defaultdict(_DriveState)
         self._round_bytes = min(ROUND_BYTES, memory_bytes() // 16)
         # Since a stream last began with cached bytes.
@@ -111,7 +118,7 @@ class ReadAhead:
                 continue
             if not drive.pending:
                 drive.progressed_at = clock.monotonic()
-            task = asyncio.create_task(self._prefetch(drive, one))
+            task = asyncio.create_task(self._prefetch(drive, located, one))
             drive.pending.add(task)
             task.add_done_callback(drive.pending.discard)
             if drive.slowness:
@@ -125,12 +132,22 @@ class ReadAhead:
             task.cancel()
         await asyncio.gather(*tasks, return_exceptions=True)
 
-    async def _prefetch(self, drive: _DriveState, one: FileRange) -> float:
+    def _file_ranges(self, located: Located, start: int, stop: int) -> Iterator[FileRange]:
+        """Any hard disk is late at times. One that also overruns its turns is not waited for."""
+        for one in self._shards.file_ranges(located, start, stop):
+            has_overrun = self._drives[one.drive_id].has_overrun
+            if not (has_overrun and self._shards.is_known_bad(located, one.name.index)):
+                yield one
+
+    async def _prefetch(self, drive: _DriveState, located: Located, one: FileRange) -> float:
         took_s, slowness = 0.0, 0
         with suppress(StoreError, OSError):  # also from a node of an earlier release
             # A custom store need not have it.
             if prefetch := getattr(self._store(one.drive_id), "prefetch", None):
                 took_s = await prefetch(one.name, one.offset, min(one.length, MAX_RUN_BYTES))
+                drive.has_overrun = took_s >= MAX_TURN_S
+                if drive.slowness and took_s and not drive.has_overrun:
+                    await self._shards.prepare(located, one)
                 is_slow = took_s > _FAST_LATENCY_S + one.length / _FAST_BYTES_PER_S
                 slowness = drive.slowness + (2 if is_slow else -1)
         drive.slowness = max(0, min(slowness, _MAX_SLOWNESS))
@@ -157,8 +174,10 @@ class StreamRuns:
             if not await _has_read_from_disk(self._next[1]):
                 self._ahead.cold_streams = 0
                 return False
-            self._ahead.cold_streams += self._is_first
-            self._is_first = False
+            if self._is_first:  # a long run follows only if the stream goes on
+                self._ahead.cold_streams += 1
+                self._is_first = False
+                break
             self._next = next(self._runs, None)
         return True
 

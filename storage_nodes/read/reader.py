@@ -78,7 +78,7 @@ class Reader:
         """Streams read cached windows ahead in `threads`."""
         self.shards = shards
         self.remote = RemoteReads(shards, damage)
-        self.ahead = ReadAhead(shards.store, self.file_ranges)
+        self.ahead = ReadAhead(shards.store, self)
         self.threads = threads
         self._rows = rows
         self._damage = damage
@@ -183,9 +183,8 @@ class Reader:
         if located.stored_size:
             first, last = self._compressed.stored_range(located, first, last) or (0, 0)
         drives, spans = located.drives, dict[int, tuple[int, int]]()
-        healthy = [
-            at for at, one in enumerate(drives) if one and not self.is_known_bad(located, at)
-        ]
+        is_broken = partial(self._damage.is_broken, located.segment_id, located.epoch)
+        healthy = [at for at, one in enumerate(drives) if one and not is_broken(at)]
         if located.layout == "coded":
             for index, offset, length in striping_of(located).pieces(first, last):
                 spans[index] = (spans[index][0] if index in spans else offset, offset + length)
@@ -200,6 +199,15 @@ class Reader:
             for index, (low, high) in spans.items()
             if index in healthy
         ]
+
+    async def prepare(self, located: Located, cached: FileRange) -> None:
+        """Open a shard that was read ahead, so that no read of it is late and goes to others."""
+        if located.layout == "coded":
+            length = striping_of(located).shard_length
+            await self.shards.footed(cached.name, cached.drive_id, length)
+        else:
+            await self.shards.opened(cached.name, cached.drive_id)
+        self._damage.forget_lateness(located.segment_id, located.epoch, cached.name.index)
 
     def is_known_bad(self, located: Located, index: int) -> bool:
         """Was this shard found broken or out of reach a moment ago?"""

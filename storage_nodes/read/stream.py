@@ -205,7 +205,7 @@ class Stream:
 
     def _begin_runs(self, located: Located, start: int, have_bytes: int) -> StreamRuns | None:
         ahead, at = self._reader.ahead, self._at + have_bytes
-        if not self._runs_from <= at <= self._stop - MIN_RUN_BYTES:
+        if at > self._stop - MIN_RUN_BYTES or (have_bytes and at < self._runs_from):
             return None
         if ahead.is_wanted(located, start, min(located.length, start + WINDOW)):
             return StreamRuns(ahead, self._locateds, at, self._stop)

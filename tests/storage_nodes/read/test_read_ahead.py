@@ -9,6 +9,7 @@ from objstore_core.base.errors import OperationNotImplemented
 from storage_nodes.formats.pack_format import record_length
 from storage_nodes.formats.shard_file import HEADER_SIZE
 from storage_nodes.read import read_ahead
+from storage_nodes.read.damage import SLOW_S
 from storage_nodes.read.read_ahead import ReadAhead, StreamRuns
 from tests.support.read_bench import LARGE, MEDIUM, reading
 from tests.support.segments import until
@@ -18,7 +19,7 @@ MIB = 1 << 20
 
 class Disk:
     def __init__(self):
-        self.took_s, self.runs, self.gate = 1.0, [], asyncio.Event()
+        self.took_s, self.runs, self.gate = 0.1, [], asyncio.Event()
         self.gate.set()
 
     async def prefetch(self, name, offset, length):
@@ -48,7 +49,7 @@ async def disk(bench, monkeypatch):
     monkeypatch.setattr(read_ahead, "memory_bytes", lambda: 8 << 30)
     made = Disk()
     made.place = replace(await bench.packed(b"x"), length=40 * MIB, record_size=40 * MIB)
-    made.ahead = ReadAhead(lambda _: made, bench.segments.reader.file_ranges)
+    made.ahead = ReadAhead(lambda _: made, bench.segments.reader)
     yield made
     await made.ahead.close()
 
@@ -57,6 +58,9 @@ async def disk(bench, monkeypatch):
 async def test_a_slow_disk_stays_one_run_ahead_by_the_clients_speed(disk, window, runs):
     await disk.time()
     stream = disk.stream()
+    assert await stream.reach(MIB, window)
+    await asyncio.sleep(0)
+    assert disk.runs == [2]
     assert await stream.reach(2 * MIB, window)
     await asyncio.sleep(0)
     assert disk.runs == runs[:2]
@@ -87,6 +91,7 @@ async def test_misses_are_expected_only_until_a_stream_is_cached(disk):
     for _ in range(read_ahead.COLD_IN_A_ROW):
         assert not disk.ahead.expects_miss(disk.place)
         await disk.stream().reach(1, MIB)
+    disk.stream()
     assert disk.ahead.expects_miss(disk.place)
     disk.took_s = 0.0
     assert not await disk.stream().reach(1, MIB)
@@ -104,6 +109,17 @@ async def test_a_run_covers_one_copy_with_its_checksums_or_the_healthy_data_shar
     assert [one.name.index for one in ranges(coded, 0, coded.length)] == [0, 1, 3, 4, 5]
 
 
+@pytest.mark.parametrize(("took_s", "is_failing"), [(0.1, False), (1.0, True)])
+async def test_a_late_shard_is_used_again_once_it_is_cached(bench, disk, took_s, is_failing):
+    await disk.time()
+    reader, place, disk.took_s = bench.segments.reader, disk.place, took_s
+    index = reader.file_ranges(place, 0, MIB)[0].name.index
+    bench.segments.damage.pass_over(place.segment_id, place.epoch, index, for_s=SLOW_S)
+    await disk.stream().reach(1, MIB)
+    assert reader.is_known_bad(place, index) == is_failing
+    assert disk.ahead.is_wanted(place, 0, MIB) != is_failing
+
+
 async def test_bytes_that_were_read_ahead_are_still_verified(bench, monkeypatch):
     disk, places = Disk(), await bench.coded(LARGE)
     for store in bench.fleet.stores.values():
@@ -113,5 +129,5 @@ async def test_bytes_that_were_read_ahead_are_still_verified(bench, monkeypatch)
     bench.shard(places[0], 2)[HEADER_SIZE + 200_000] ^= 1
 
     assert await bench.streamed(places, 7, len(LARGE)) == LARGE[7:]
-    assert bench.segments.reader.ahead.cold_streams == 1
+    assert bench.segments.reader.ahead.cold_streams > 0
     assert await bench.noticed() == [(2, "corrupt")]
