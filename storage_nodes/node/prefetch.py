@@ -6,14 +6,17 @@ for little. Short runs have a queue of their own, and go to the device whole.
 
 from __future__ import annotations
 
+import fcntl
 import mmap
 import os
 from collections.abc import Callable, Hashable
 from concurrent.futures import Future, ThreadPoolExecutor
-from contextlib import suppress
+from contextlib import ExitStack, suppress
 from functools import cache
+from pathlib import Path
 from time import monotonic
 
+from objstore_core.base.config import config
 from objstore_core.base.errors import InvalidArgument
 from objstore_core.base.io import linux
 from storage_nodes.stores.base import MAX_RUN_BYTES, MAX_TURN_S, SHORT_RUN_BYTES, SHORT_RUNS_AT_ONCE
@@ -29,7 +32,9 @@ Opener = Callable[[], tuple[int, int]]
 class Prefetcher:
     """The queues of one disk, or of an array of `disks`. Threads start with the first run."""
 
-    def __init__(self, disks: int = 1) -> None:
+    def __init__(self, disks: int = 1, lock: Path | None = None) -> None:
+        """Nodes that share the disk take turns through the file `lock`."""
+        self._lock = lock
         self._long = ThreadPoolExecutor(disks, "long runs")
         self._short = ThreadPoolExecutor(disks * SHORT_RUNS_AT_ONCE, "short runs")
         self._step_bytes = disks * STEP_BYTES
@@ -40,13 +45,24 @@ class Prefetcher:
             raise InvalidArgument("The range to prefetch is invalid.", offset=offset, length=length)
         if length <= SHORT_RUN_BYTES:
             return self._short.submit(_run, open_file, offset, length, MAX_RUN_BYTES)
-        return self._long.submit(_run, open_file, offset, length, self._step_bytes)
+        return self._long.submit(self._run_in_turn, open_file, offset, length)
+
+    def _run_in_turn(self, open_file: Opener, offset: int, length: int) -> float:
+        with ExitStack() as turn:
+            if self._lock is not None:
+                # flock is not fair. Whoever holds the second file is next.
+                with suppress(OSError), self._lock.with_suffix(".next").open("ab") as place:
+                    fcntl.flock(place, fcntl.LOCK_EX)
+                    fcntl.flock(turn.enter_context(self._lock.open("ab")), fcntl.LOCK_EX)
+            return _run(open_file, offset, length, self._step_bytes)
 
 
 @cache
 def shared_by(disks: tuple[Hashable, ...]) -> Prefetcher:
     """The one prefetcher of all drives that lie on these disks."""
-    return Prefetcher(len(disks))
+    if len(disks) > 1:
+        return Prefetcher(len(disks))
+    return Prefetcher(lock=config().nodes.socket_dir / f"disk-{disks[0]}.turn")
 
 
 def _run(open_file: Opener, offset: int, length: int, step_bytes: int) -> float:

@@ -27,7 +27,7 @@ Purpose: TypeAlias = Literal["pack", "shard", "moved"]
 # For `prefetch`, which is optional. A disk takes one run at a time, and some short ones beside it.
 MAX_RUN_BYTES, SHORT_RUN_BYTES, SHORT_RUNS_AT_ONCE = 32 << 20, 4 << 20, 2
 # A failing or overloaded disk gets no more of a run after this time.
-MAX_TURN_S = 0.5
+MAX_TURN_S = 1.0
 
 
 def as_purpose(text: str) -> Purpose:

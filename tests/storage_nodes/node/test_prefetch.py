@@ -22,7 +22,10 @@ def _open():
     return os.open(os.devnull, os.O_RDONLY), 100 * MIB
 
 
-def test_long_runs_take_turns_in_steps_and_a_short_one_passes_them(advised, monkeypatch):
+@pytest.mark.parametrize("nodes", [1, 2])
+def test_long_runs_take_turns_in_steps_and_a_short_one_passes_them(
+    advised, monkeypatch, tmp_path, nodes
+):
     is_waiting, may_go = threading.Event(), threading.Event()
 
     def wait_for(fd, offset):
@@ -32,10 +35,11 @@ def test_long_runs_take_turns_in_steps_and_a_short_one_passes_them(advised, monk
         return 0.01
 
     monkeypatch.setattr(prefetch, "_wait_for", wait_for)
-    disk = prefetch.Prefetcher()
-    runs = [disk.submit(_open, at * MIB, 5 * MIB) for at in (0, 97)]
+    queues = [prefetch.Prefetcher(lock=tmp_path / "disk.turn") for _ in range(nodes)]
+    runs = [queues[0].submit(_open, 0, 5 * MIB)]
     is_waiting.wait(60)
-    disk.submit(_open, 50 * MIB, 3 * MIB).result(60)
+    runs.append(queues[-1].submit(_open, 97 * MIB, 5 * MIB))
+    queues[0].submit(_open, 50 * MIB, 3 * MIB).result(60)
     may_go.set()
 
     assert [run.result(60) for run in runs] == pytest.approx([0.05, 0.03])
