@@ -238,7 +238,7 @@ class Drive:
         """Queue a range to be read into the page cache; see `Prefetcher`. It does not block."""
         if not self._takes_read_advice:
             raise OperationNotImplemented(operation="prefetch")
-        queues = prefetch.shared_by(self.disks or (self.device,))
+        queues = prefetch.shared_by(self.disks or (str(self.device),))
         return queues.submit(lambda: self.open(name), offset, length)
 
     def stat(self, name: FileName) -> ShardStat | None:

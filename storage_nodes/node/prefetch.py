@@ -9,7 +9,7 @@ from __future__ import annotations
 import fcntl
 import mmap
 import os
-from collections.abc import Callable, Hashable
+from collections.abc import Callable, Sequence
 from concurrent.futures import Future, ThreadPoolExecutor
 from contextlib import ExitStack, suppress
 from functools import cache
@@ -20,8 +20,11 @@ from objstore_core.base.config import config
 from objstore_core.base.errors import InvalidArgument
 from objstore_core.base.io import linux
 from storage_nodes.stores.base import MAX_RUN_BYTES, MAX_TURN_S, SHORT_RUN_BYTES, SHORT_RUNS_AT_ONCE
+from storage_nodes.volumes import block_devices
 
 STEP_BYTES = 1 << 20
+# A disk's speed is judged again whenever it has moved this much.
+SAMPLE_BYTES = 32 << 20
 # Linux cuts each advice to the device's read-ahead or request size, which is at least this.
 _ADVICE_BYTES = 128 << 10
 
@@ -32,20 +35,32 @@ Opener = Callable[[], tuple[int, int]]
 class Prefetcher:
     """The queues of one disk, or of an array of `disks`. Threads start with the first run."""
 
-    def __init__(self, disks: int = 1, lock: Path | None = None) -> None:
+    def __init__(self, disks: Sequence[str] = ("",), lock: Path | None = None) -> None:
         """Nodes that share the disk take turns through the file `lock`."""
-        self._lock = lock
-        self._long = ThreadPoolExecutor(disks, "long runs")
-        self._short = ThreadPoolExecutor(disks * SHORT_RUNS_AT_ONCE, "short runs")
-        self._step_bytes = disks * STEP_BYTES
+        self._lock, self._disk = lock, disks[0]
+        self._sampled, self._is_fast = block_devices.activity(self._disk), False
+        self._long = ThreadPoolExecutor(len(disks), "long runs")
+        self._short = ThreadPoolExecutor(len(disks) * SHORT_RUNS_AT_ONCE, "short runs")
+        self._step_bytes = len(disks) * STEP_BYTES
 
     def submit(self, open_file: Opener, offset: int, length: int) -> Future[float]:
-        """The result is how many seconds the disk took, or 0 if the range was cached."""
+        """The result is how many seconds the disk took, or 0 if there was nothing to gain."""
         if offset < 0 or not 0 < length <= MAX_RUN_BYTES:
             raise InvalidArgument("The range to prefetch is invalid.", offset=offset, length=length)
+        if self._has_been_fast():
+            skipped: Future[float] = Future()
+            skipped.set_result(0.0)
+            return skipped
         if length <= SHORT_RUN_BYTES:
             return self._short.submit(_run, open_file, offset, length, MAX_RUN_BYTES)
         return self._long.submit(self._run_in_turn, open_file, offset, length)
+
+    def _has_been_fast(self) -> bool:
+        """A run also takes long on a fast disk that is busy, where it would only cost CPU time."""
+        now = block_devices.activity(self._disk)
+        if (recent := now.since(self._sampled)).moved_bytes >= SAMPLE_BYTES:
+            self._sampled, self._is_fast = now, recent.outruns_hard_disk
+        return self._is_fast
 
     def _run_in_turn(self, open_file: Opener, offset: int, length: int) -> float:
         with ExitStack() as turn:
@@ -58,11 +73,11 @@ class Prefetcher:
 
 
 @cache
-def shared_by(disks: tuple[Hashable, ...]) -> Prefetcher:
+def shared_by(disks: tuple[str, ...]) -> Prefetcher:
     """The one prefetcher of all drives that lie on these disks."""
     if len(disks) > 1:
-        return Prefetcher(len(disks))
-    return Prefetcher(lock=config().nodes.socket_dir / f"disk-{disks[0]}.turn")
+        return Prefetcher(disks)
+    return Prefetcher(disks, config().nodes.socket_dir / f"disk-{disks[0]}.turn")
 
 
 def _run(open_file: Opener, offset: int, length: int, step_bytes: int) -> float:

@@ -6,6 +6,7 @@ import fcntl
 import os
 import re
 from pathlib import Path
+from typing import NamedTuple
 from uuid import UUID
 
 from storage_nodes.volumes.mounts import Mount
@@ -14,7 +15,35 @@ SYSFS = Path("/sys")
 _BTRFS_IOC_FS_INFO, _BTRFS_INFO_BYTES, _BTRFS_UUID = 0x8400941F, 1024, slice(16, 32)
 # Memory, ZFS volumes and network devices do not show what is behind them.
 _OPAQUE = re.compile(r"(z?ram|zd|nbd|rbd)\d+")
+_HARD_DISK_BYTES_PER_S = 300e6
 _NVME_NAMESPACE = re.compile(r"(nvme\d+)n\d+")
+
+
+class Activity(NamedTuple):
+    """What a disk has done, as in Linux's Documentation/block/stat.rst."""
+
+    requests: float = 0
+    moved_bytes: float = 0
+    busy_s: float = 0
+
+    def since(self, before: Activity) -> Activity:
+        """The difference between two readings."""
+        return Activity(*(new - old for new, old in zip(self, before, strict=True)))
+
+    @property
+    def outruns_hard_disk(self) -> bool:
+        """Whether it moved more while it was busy than any hard disk can."""
+        return self.moved_bytes > _HARD_DISK_BYTES_PER_S * self.busy_s
+
+
+def activity(disk: str) -> Activity:
+    """Since the boot, for a name from `disks_of`. It is zero if the kernel does not say."""
+    name = f"{disk}n1" if disk.startswith("nvme") else disk
+    try:
+        stat = list(map(int, (SYSFS / "block" / name / "stat").read_text().split()))
+        return Activity(stat[0] + stat[4], (stat[2] + stat[6]) * 512, stat[9] / 1000)
+    except (OSError, ValueError, IndexError):
+        return Activity()
 
 
 def disks_of(mount: Mount) -> tuple[str, ...]:

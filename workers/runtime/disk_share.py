@@ -6,9 +6,6 @@ only the disks of its own host, and takes them as typical of the cluster.
 
 from __future__ import annotations
 
-from contextlib import suppress
-from typing import NamedTuple
-
 from storage_nodes.models import Drive
 from storage_nodes.node.host import this_host
 from storage_nodes.volumes import block_devices
@@ -18,14 +15,8 @@ REST_FACTOR = 4
 MAX_REST_S = 60.0
 # Less work than this is added to the next.
 MIN_BUSY_S = 0.5
-# While it is busy, a hard disk stays below both.
-_MAX_REQUESTS_PER_S, _MAX_BYTES_PER_S = 600, 300e6
-
-
-class _Counters(NamedTuple):
-    requests: float
-    moved_bytes: float
-    busy_s: float
+# While it is busy, a hard disk that seeks stays below this.
+_MAX_REQUESTS_PER_S = 600
 
 
 class DiskShare:
@@ -34,31 +25,19 @@ class DiskShare:
     def __init__(self) -> None:
         drives = Drive.objects.filter(node__host=this_host()).values_list("disks", flat=True)
         self._disks = {name for disks in drives for name in disks or ()}
-        self._before = {name: _counters(name) for name in self._disks}
+        self._before = {name: block_devices.activity(name) for name in self._disks}
 
     def rest_s(self) -> float:
         """How long to rest now; 0 on fast disks, and without clients."""
-        used = [
-            _Counters(*(new - old for new, old in zip(_counters(name), before, strict=True)))
-            for name, before in self._before.items()
-        ]
+        used = [block_devices.activity(name).since(before) for name, before in self._before.items()]
         if not (busy := [one for one in used if one.busy_s >= MIN_BUSY_S]):
             return 0.0
-        self._before = {name: _counters(name) for name in self._disks}
+        self._before = {name: block_devices.activity(name) for name in self._disks}
         slow_s = [
             one.busy_s
             for one in busy
-            if one.requests < _MAX_REQUESTS_PER_S * one.busy_s
-            and one.moved_bytes < _MAX_BYTES_PER_S * one.busy_s
+            if one.requests < _MAX_REQUESTS_PER_S * one.busy_s and not one.outruns_hard_disk
         ]
         if not slow_s or not repair_pacing.has_active_clients():
             return 0.0
         return min(REST_FACTOR * max(slow_s), MAX_REST_S)
-
-
-def _counters(disk: str) -> _Counters:
-    """See Documentation/block/stat.rst in Linux. NVMe controllers and ZFS pools have none."""
-    with suppress(OSError, ValueError, IndexError):
-        stat = list(map(int, (block_devices.SYSFS / "block" / disk / "stat").read_text().split()))
-        return _Counters(stat[0] + stat[4], (stat[2] + stat[6]) * 512, stat[9] / 1000)
-    return _Counters(0, 0, 0)

@@ -287,8 +287,6 @@ async def test_a_reported_error_makes_the_drive_read_only(
 async def test_a_node_prefetches_valid_ranges_of_its_shards(store, node, name: ShardName) -> None:
     if not volume.describe(node.paths[0]).takes_read_advice:
         pytest.skip("this file system is not read ahead")
-    with pytest.raises(ShardMissing):
-        await store.prefetch(name, 0, 1)
     await publish(store, name, BLOCK)
     assert await store.prefetch(name, 0, 16 << 20) >= 0
     assert await store.prefetch(name, 1 << 63, 1) == 0

@@ -50,3 +50,17 @@ def test_a_turn_ends_early_on_a_failing_disk(advised, monkeypatch):
     monkeypatch.setattr(prefetch, "_wait_for", lambda *_: prefetch.MAX_TURN_S)
     prefetch.Prefetcher().submit(_open, 0, 16 * MIB).result(60)
     assert advised == [0, 1]
+
+
+def test_nothing_is_read_ahead_while_the_disk_outruns_a_hard_disk(advised, monkeypatch):
+    readings = iter([(0, 0), (100, 0.1), (101, 0.2), (200, 2)])
+
+    def activity(_):
+        mib, busy_s = next(readings)
+        return prefetch.block_devices.Activity(0, mib * MIB, busy_s)
+
+    monkeypatch.setattr(prefetch.block_devices, "activity", activity)
+    disk = prefetch.Prefetcher()
+    for at in range(3):
+        disk.submit(_open, at * MIB, MIB).result(60)
+    assert advised == [2]
