@@ -35,7 +35,7 @@ from storage_nodes.formats.shard_name import ShardName
 from storage_nodes.located import Stored
 from storage_nodes.policy import Ack, StoragePolicy, policy
 from storage_nodes.segment_rows import SegmentRows
-from storage_nodes.stores.base import ShardFile
+from storage_nodes.stores.base import Purpose, ShardFile
 from storage_nodes.write.coded_sink import EPOCH, CodedSink
 from storage_nodes.write.fanout import Fanout
 from storage_nodes.write.staged_sink import StagedSink
@@ -276,6 +276,7 @@ class OwnSegments:
         room: int | None,
     ) -> ShardFile | None:
         name = ShardName(segment_id, EPOCH, index)
+        purpose: Purpose = "shard" if cell_size else "pack"
         header = ShardHeader(
             cluster=self._fleet.cluster,
             name=name,
@@ -288,7 +289,7 @@ class OwnSegments:
             store = self._fleet.store(drive_id)
             return await store.create(
                 name,
-                purpose="shard",
+                purpose=purpose,
                 size_bytes=room,
                 header=header.pack(),
                 # Parity is read only when something is lost.

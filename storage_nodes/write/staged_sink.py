@@ -1,7 +1,7 @@
 """One segment of a large body as plain copies: policies that are never coded, or too few drives.
 
 The whole segment is one record, so that it is read, verified and coded later like any other pack
-segment. Like a coded shard, a copy gets its name only once all of it is durable.
+segment. Its header is written last: without it the copy holds nothing.
 
 Promise: as `coded_sink`, with the policy's quorum of copies.
 """
@@ -52,38 +52,32 @@ class StagedSink:
         self._threads = threads
         self._records = SegmentRecords(segment_id)
         self._sums = self._records.sums(0)
-        # The header shifts each unit into a further page, which would go to the disk twice. So
-        # these bytes wait for the next write. At first, they stand in for the header.
-        self._held = bytes(RECORD_HEADER)
 
     async def write(self, unit: memoryview, size: int) -> None:
         """`size` bytes at the head of `unit`, which is the sink's until this returns."""
         piece = unit[:size]
         loop = asyncio.get_running_loop()
         await loop.run_in_executor(self._threads, self._sums.update, piece)
-        offset = HEADER_SIZE + RECORD_HEADER + self.size - len(self._held)
-        buffers = (self._held, piece[:-RECORD_HEADER])
-        self._held = bytes(piece[-RECORD_HEADER:])
+        offset = HEADER_SIZE + RECORD_HEADER + self.size
 
         async def step(index: int, file: ShardFile) -> None:
-            await file.write(offset, buffers)
+            await file.write(offset, [piece])
 
         await self._fanout.run(step)
         self.size += size
 
     async def finish(self) -> Stored:
-        """Publish the copies, and tell the row which are missing."""
+        """Make the copies durable, then say so in their header, then in the row."""
         table = self._sums.finish()
         end = RECORD_HEADER + self.size + len(table)
         length = aligned(end, GROUP_ALIGNMENT)
         header = self._records.header(_NO_VERSION, self.size, 0)
-        offset = HEADER_SIZE + RECORD_HEADER + self.size - len(self._held)
 
         async def step(index: int, file: ShardFile) -> None:
             tail = table.ljust(len(table) + length - end, b"\0")
-            await file.write(offset, [self._held + tail])
-            await file.write(HEADER_SIZE, [header])
-            await file.publish()
+            await file.write(HEADER_SIZE + RECORD_HEADER + self.size, [tail], sync=True)
+            await file.write(HEADER_SIZE, [header], sync=True)
+            await file.close()
 
         await self._fanout.run(step)
         live = set(self._fanout.live)

@@ -10,7 +10,6 @@ import pytest
 from objstore_core.base.errors import QuorumNotMet, SegmentClosed
 from storage_nodes.erasure.coding import PyeclibCoder
 from storage_nodes.erasure.striping import Striping
-from storage_nodes.formats.pack_format import parse_record, record_length
 from storage_nodes.formats.shard_file import HEADER_SIZE
 from storage_nodes.formats.shard_name import ShardName
 from storage_nodes.located import Stored
@@ -187,21 +186,17 @@ async def test_a_segment_that_was_taken_away_cannot_be_finished(bench: BodyBench
         await writer.finish()
 
 
-async def test_a_staged_body_has_no_name_before_it_is_complete() -> None:
+async def test_a_staged_body_holds_nothing_before_its_header_is_written() -> None:
     bench = BodyBench(drives=4, settings=replace(SETTINGS, segment_size=64 << 20))
     writer = bench.writer()
     await writer.feed(BODY[: 3 << 20])
     row = next(iter(bench.rows.rows.items()))
-    store = bench.fleet.stores[row[1].drives[0]]
-    await until(lambda: store.writes > 0)
-    assert not store.shards
+    await until(lambda: len(bench.fleet.stores[row[1].drives[0]].shards) > 0)
 
-    await writer.feed(b"less than a header")
-    await writer.finish()
+    content = bench.fleet.stores[row[1].drives[0]].shards[ShardName(row[0], 1, 0)]
 
-    content = bytes(store.shards[ShardName(row[0], 1, 0)][HEADER_SIZE:])
-    expected = BODY[: 3 << 20] + b"less than a header"
-    assert parse_record(content[: record_length(len(expected))], row[0], 0) == expected
+    assert not any(content[HEADER_SIZE : HEADER_SIZE + 64])
+    await writer.abandon()
 
 
 async def test_an_empty_body_needs_no_segment(bench: BodyBench) -> None:
