@@ -1,4 +1,4 @@
-"""A number that rises with every change of a key, user, tenant or bucket (sql/access_epoch.sql)."""
+"""A number renewed by every change of a key, user, tenant or bucket (sql/access_epoch.sql)."""
 
 from django.db import migrations
 

@@ -1,10 +1,29 @@
 -- One comparison in place of reading a request's key, user, tenants and bucket. See docs/adr/0050-one-epoch-for-all-revisions.md.
 
-CREATE OR REPLACE FUNCTION raise_access_epoch() RETURNS trigger LANGUAGE plpgsql AS $$
+-- Random, because a crash, a failover or a restore can set a counter back, which would then repeat a gateway's epoch.
+CREATE OR REPLACE FUNCTION renew_access_epoch() RETURNS void LANGUAGE plpgsql AS $$
 BEGIN
     PERFORM pg_advisory_xact_lock_shared(hashtext('access_epoch'));
-    PERFORM nextval('access_epoch_seq');
+    PERFORM setval('access_epoch_seq', 1 + abs(uuid_hash_extended(gen_random_uuid(), 0) / 2));
+END
+$$;
+
+CREATE OR REPLACE FUNCTION raise_access_epoch() RETURNS trigger LANGUAGE plpgsql AS $$
+BEGIN
+    PERFORM renew_access_epoch();
     RETURN NULL;
+END
+$$;
+
+-- For a transaction that has changed rows with their triggers disabled. ENABLE TRIGGER USER drops ALWAYS.
+CREATE OR REPLACE FUNCTION resume_access_epoch() RETURNS void LANGUAGE plpgsql AS $$
+DECLARE
+    the_table regclass;
+BEGIN
+    FOR the_table IN SELECT tgrelid FROM pg_trigger WHERE tgfoid = 'raise_access_epoch'::regproc LOOP
+        EXECUTE format('ALTER TABLE %s ENABLE ALWAYS TRIGGER access_epoch', the_table);
+    END LOOP;
+    PERFORM renew_access_epoch();
 END
 $$;
 

@@ -223,6 +223,7 @@ def staged(connection: Connection, journal: History) -> Iterator[Staged]:
     stage.run("SET CONSTRAINTS ALL IMMEDIATE")
     for table in BY_NAME:
         stage.run(f"ALTER TABLE {table} ENABLE TRIGGER USER")
+    stage.run("SELECT resume_access_epoch()")
     stage.run("DROP SCHEMA later CASCADE")
 
 

@@ -83,3 +83,18 @@ async def test_the_decision_for_a_bucket_with_a_lease_is_never_reused():
             await connection.execute(lease.format("false"))
 
         assert not await holds(space, found)
+
+
+async def test_an_epoch_that_a_crash_has_lost_is_not_used_again():
+    async with namespace() as space:
+        [(durable,)] = await space.store.lanes.call(LOOKUP, b"SELECT access_epoch()", ())
+        async with space.store.lanes.transaction() as connection:
+            await connection.execute("SAVEPOINT s")
+            await connection.execute("UPDATE access_key SET enabled = true")
+            await connection.execute("ROLLBACK TO s")
+        before = await warmed(space)
+        async with space.store.lanes.transaction() as connection:
+            await connection.execute("SELECT setval('access_epoch_seq', %s)", (durable,))
+            await connection.execute("UPDATE access_key SET enabled = false")
+
+        assert (await space.look("a")).decision != before.decision

@@ -51,6 +51,19 @@ def test_rolling_forward_gives_the_journals_rows(source, copy, seed):
     assert merged.conflicts == []
 
 
+def test_a_merged_revocation_ends_the_access_epoch(source, copy):
+    source.bucket("")
+    copy.fork()
+    before = copy.sql("SELECT access_epoch()")
+    AccessKey.objects.update(enabled=False)
+
+    copy.recover()
+
+    assert copy.sql("SELECT access_epoch()") != before
+    modes = copy.column("SELECT tgenabled FROM pg_trigger WHERE tgname = 'access_epoch'")
+    assert modes == ["A"] * 4
+
+
 def test_a_copy_that_is_newer_than_the_journal_is_not_rolled_back(source, copy):
     bucket = source.bucket("")
     source.do(bucket, "put", "journaled", b"1")
