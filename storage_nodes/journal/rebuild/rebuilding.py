@@ -133,7 +133,7 @@ def _fill(
     connection.execute("SET LOCAL temp_buffers = '64MB'")
     tables.refuse_unless_empty(connection)
     tables.fill(connection, told, report, progress, leave_out_uncopied)
-    connection.execute("SELECT ledger_recount(), reset_digests()")
+    connection.execute("SELECT ledger_recount(), reset_digests(), resume_access_epoch()")
     new_history.record_position(connection, told)
     report.gaps += new_history.missing_journal(connection, found, told)
     refuse_gaps(report.gaps, accept_gaps)

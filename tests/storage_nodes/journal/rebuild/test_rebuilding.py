@@ -257,6 +257,8 @@ def test_a_rebuilt_database_goes_on(source: Source) -> None:
         for name, value in before.items():
             [now] = opened.execute(f"SELECT nextval('{name}')").fetchone()
             assert now > value, name
+        epoch = "SELECT access_epoch() > 1, tgenabled FROM pg_trigger WHERE tgname = 'access_epoch'"
+        assert opened.execute(epoch).fetchall() == [(True, "A")] * 4
         opened.execute("INSERT INTO zone (name) VALUES ('new')")
         journaled = "SELECT body #>> '{row,name}' FROM change WHERE body ->> 'table' = 'zone'"
         assert opened.execute(journaled).fetchall() == [("new",)]
