@@ -3,7 +3,7 @@
 from collections.abc import Mapping
 from typing import Any
 
-VERSION = "0.4.0"
+VERSION = "0.6.0"
 
 ACCESS_LEVELS = "access_levels"
 COMPRESSION = "compression"

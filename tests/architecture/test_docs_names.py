@@ -7,6 +7,7 @@ import pytest
 from objstore_core.base.config import settings
 from objstore_core.base.settings.sources import PREFIXED
 from objstore_core.base.settings.unprefixed import PASS_PREFIX
+from objstore_core.base.version import VERSION
 from objstore_site.command_line import tree
 from tests.support.repository import REPOSITORY
 
@@ -71,3 +72,19 @@ def test_make_targets_exist():
 
     assert named
     assert named - targets == set()
+
+
+def test_the_tests_of_the_guarantees_exist():
+    named = [name.split("::") for _, name in found(r"(tests/\S+::\w+)")]
+
+    assert named
+    assert [one for one in named if f"def {one[1]}(" not in (REPOSITORY / one[0]).read_text()] == []
+
+
+def test_the_changelog_and_the_chart_have_this_version():
+    changelog = (REPOSITORY / "CHANGELOG.md").read_text()
+
+    assert re.search(r"^## ([\d.]+)$", changelog, re.M)[1] == VERSION
+    assert (
+        f'appVersion: "{VERSION}"' in (REPOSITORY / "deploy/helm/objstore/Chart.yaml").read_text()
+    )

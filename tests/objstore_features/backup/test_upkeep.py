@@ -13,9 +13,9 @@ from objstore_core.base.config import config, override
 from objstore_core.base.crypto import key_file
 from objstore_core.base.observability import metrics
 from objstore_core.jobs.models import Job
-from objstore_features.backup import maintenance, names, status
+from objstore_features.backup import due, maintenance, names, status
 from objstore_features.backup.destinations.storage import StorageDestination
-from objstore_features.backup.models import BackupState
+from objstore_features.backup.models import Backup, BackupState
 from storage_nodes.models import MetadataCheck
 from tests.support.backups import Memory, at
 from tests.support.holds import held
@@ -52,6 +52,17 @@ def test_nothing_expires_while_the_only_proof_may_be_on_an_absent_drive(kept):
     assert remaining() == ids
     kept.unreachable = {}
     assert remaining() == ids[1:]
+
+
+def test_a_backup_is_due_a_day_after_the_last():
+    last = clock.now()
+    Backup.objects.create(
+        id="a", state="verified", finished=last, chain="c", size_bytes=1, stored_bytes=1
+    )
+    state = BackupState(attempted=last, chain="c")
+
+    assert not due.is_due(state, last + timedelta(hours=23))
+    assert due.is_due(state, last + timedelta(hours=24))
 
 
 def test_backups_become_overdue_even_if_no_backup_job_ever_runs():

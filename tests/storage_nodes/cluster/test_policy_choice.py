@@ -38,6 +38,7 @@ def drives_of(*counts, zone=lambda host: host, address=lambda host: f"10.0.0.{ho
     ("counts", "expected"),
     [
         ((1,), "rep-1"),
+        ((9,), "ec-6-3"),
         ((12,), "ec-6-3"),
         ((1, 1), "rep-2"),
         ((1, 1, 1), "rep-3"),

@@ -64,7 +64,7 @@ responses:
     operations:
       GetObject: {requests: 5400, p50_at_most_s: 0.005, p95_at_most_s: 0.025, p99_at_most_s: 0.1}
   get_debug_vars:
-    version: 0.4.0
+    version: 0.6.0
     python: 3.11.2
     host: store1
     metrics:
