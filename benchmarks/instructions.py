@@ -1,7 +1,8 @@
 """Count the instructions and cache misses of small requests, with Valgrind's Callgrind.
 
-A gateway and the PostgreSQL of a default store run on the simulated processor. The counts do not
-depend on the machine's load, and leave out the kernel. Confirm a gain with `benchmarks.by_turns`.
+A gateway and the PostgreSQL of a default store run on the simulated processor. Timers fire far
+too often there, so the lowest count of many short samples is shown. The kernel is not counted.
+Confirm a gain with `benchmarks.by_turns`.
 """
 
 from __future__ import annotations
@@ -17,7 +18,7 @@ import subprocess
 import sys
 import time
 from collections import Counter
-from collections.abc import Callable
+from collections.abc import Callable, Iterable, Iterator
 from contextlib import ExitStack
 from dataclasses import replace
 from itertools import product
@@ -36,10 +37,15 @@ from objstore_site.system import privileges
 from tests.support.repository import REPOSITORY
 
 _METHODS = {"PUT": 200, "GET": 200, "HEAD": 200, "DELETE": 204}
-_WARM_UP = 40
-# Valgrind's own remote control does not reach a PostgreSQL backend that waits.
+_WARM_UP = 100
+# The requests of a sample. The gateway counts only the last, after its overdue timers have run.
+_BURST = 4
+# Valgrind's own remote control does not reach a PostgreSQL backend that waits. The gateway's count
+# begins when a request arrives.
 _CONTROL = """
+#define _GNU_SOURCE
 #include <signal.h>
+#include <string.h>
 #include <sys/syscall.h>
 #include <unistd.h>
 #include <valgrind/callgrind.h>
@@ -49,6 +55,11 @@ __attribute__((constructor)) static void install(void) { signal(SIGRTMIN, ask); 
 int epoll_pwait(int fd, void *events, int most, int timeout, void *mask) {
     if (is_asked) { is_asked = 0; CALLGRIND_START_INSTRUMENTATION; CALLGRIND_DUMP_STATS; }
     return syscall(SYS_epoll_pwait, fd, events, most, timeout, mask, 8);
+}
+ssize_t read(int fd, void *buffer, size_t most) {
+    ssize_t length = syscall(SYS_read, fd, buffer, most);
+    if (length > 16 && memmem(buffer, 16, " /counted/", 10)) CALLGRIND_ZERO_STATS;
+    return length;
 }
 int epoll_wait(int fd, void *events, int most, int timeout) {
     return epoll_pwait(fd, events, most, timeout, 0);
@@ -99,7 +110,7 @@ def _dump(pid: int, dumps: Path) -> str:
         time.sleep(0.02)
 
 
-async def _send(signer: Signer, method: str, numbers: range) -> None:
+async def _send(signer: Signer, method: str, numbers: Iterable[int]) -> None:
     connection, bodies = Connection(signer.host, signer.port), Bodies(4096, signed=True)
     for number in numbers:
         request = signer.head(method, f"/counted/{number}")
@@ -115,18 +126,25 @@ async def _send(signer: Signer, method: str, numbers: range) -> None:
 def _collect(pids: dict[int, str], dumps: Path, kept: Path | None, label: str) -> Counter[str]:
     totals: Counter[str] = Counter()
     for pid, role in pids.items():
-        profile = _dump(pid, dumps)
+        try:
+            profile = _dump(pid, dumps)
+        except ProcessLookupError:  # an idle connection was closed
+            continue
         fields = dict(re.findall(r"^(events|totals):(.*)", profile, re.MULTILINE))
         numbers = map(int, fields["totals"].split())
         counts = Counter(dict(zip(fields["events"].split(), numbers, strict=False)))
-        totals[f"{role}: instructions"] += counts["Ir"]
-        totals[f"{role}: L1 misses"] += counts["I1mr"] + counts["D1mr"] + counts["D1mw"]
+        requests = 1 if role == "Gateway" else _BURST
+        misses = counts["I1mr"] + counts["D1mr"] + counts["D1mw"]
+        totals[f"{role}: instructions"] += counts["Ir"] // requests
+        totals[f"{role}: L1 misses"] += misses // requests
         if kept:
             (kept / f"{label}-{role}-{pid}").write_text(profile)
     return totals
 
 
-def _start(cleanup: ExitStack) -> tuple[Signer, Callable[[], dict[int, str]], Path]:
+def _start(
+    cleanup: ExitStack, script: Path | None
+) -> tuple[Signer, Callable[[], dict[int, str]], Path]:
     """The store is prepared at full speed. A second gateway then joins it, as its own role."""
     server = peers.Server(Path(sys.prefix), cleanup)
     root, program = server.directory, (sys.executable, str(REPOSITORY / "manage.py"))
@@ -147,6 +165,8 @@ def _start(cleanup: ExitStack) -> tuple[Signer, Callable[[], dict[int, str]], Pa
     asyncio.run(_send(Signer(server.access), "PUT", range(-1000, 0)))
     with psycopg.connect(postgres.url()) as connection:
         connection.execute(_PAUSE, [list(FAMILIES)])
+        if script:
+            connection.execute(script.read_bytes())
     _restart_simulated(postgres, dumps, cleanup)
     server.access = replace(server.access, endpoint=f"http://127.0.0.1:{server.ports[7]}")
     server.environment |= {
@@ -177,27 +197,28 @@ def _start(cleanup: ExitStack) -> tuple[Signer, Callable[[], dict[int, str]], Pa
 
 def main() -> None:
     parser = argparse.ArgumentParser(prog="python -m benchmarks.instructions", description=__doc__)
-    parser.add_argument("--requests", type=int, default=200, help="of each method, in each round")
+    parser.add_argument("--samples", type=int, default=20, help="of each method, in each round")
     parser.add_argument("--runs", type=int, default=2)
     parser.add_argument("--keep", type=Path, help="a directory for callgrind_annotate's files")
+    parser.add_argument("--sql", type=Path, help="a script that changes the schema for this run")
     options = parser.parse_args()
     if not shutil.which("valgrind"):
         sys.exit("This needs Debian's packages valgrind and gcc.")
     with ExitStack() as cleanup:
-        signer, pids, dumps = _start(cleanup)
+        signer, pids, dumps = _start(cleanup, options.sql)
         _collect(pids(), dumps, None, "")
+
+        def counted(method: str, samples: list[Counter[str]]) -> Iterator[int]:
+            for number in range(options.samples):
+                yield from range(number * _BURST, (number + 1) * _BURST)
+                samples.append(_collect(pids(), dumps, options.keep, f"{method}-{number}"))
+
         for run, method in product(range(options.runs), _METHODS):
-            for other in _METHODS:  # this also keeps the database connections open
-                asyncio.run(_send(signer, other, range(1)))
-            _collect(pids(), dumps, None, "")
-            began = time.monotonic()
-            asyncio.run(_send(signer, method, range(1, 1 + options.requests)))
-            totals = _collect(pids(), dumps, options.keep, method)
-            time.sleep(time.monotonic() - began)
-            totals.subtract(_collect(pids(), dumps, None, ""))  # what timers cost in that time
+            samples: list[Counter[str]] = []
+            asyncio.run(_send(signer, method, counted(method, samples)))
             if (run, method) == (0, "PUT"):
-                print(table_row(["Thousands", *totals]), table_row(["---"] * 5), sep="\n")
-            cells = (f"{count / options.requests / 1000:.1f}" for count in totals.values())
+                print(table_row(["Thousands", *samples[0]]), table_row(["---"] * 5), sep="\n")
+            cells = (f"{min(one[name] for one in samples) / 1000:.1f}" for name in samples[0])
             print(table_row([method, *cells]), flush=True)
 
 
