@@ -25,6 +25,7 @@ from objstore_core.base.errors import (
     OperationNotImplemented,
     StoreError,
 )
+from objstore_core.base.io import descriptors
 from storage_nodes.formats.shard_name import FileName, ShardName, parse_name
 from storage_nodes.node import capability, packets
 from storage_nodes.node.drafts import OpenFile
@@ -34,7 +35,8 @@ from storage_nodes.node.slot import Slots
 from storage_nodes.stores.base import as_purpose
 
 log = logging.getLogger(__name__)
-_MAX_CONNECTIONS = 1024
+# Each process keeps up to 13 for each drive, of which 8 are for reading ahead.
+_CONNECTIONS_PER_DRIVE = 1024
 _GREETING_TIMEOUT_S = 10.0
 _ACCEPT_AGAIN_S = 0.2
 # How long a stop waits for requests being served.
@@ -86,9 +88,14 @@ class LocalDoor:
                 continue
             self._take(sock)
 
+    def _max_connections(self) -> int:
+        """Further drives raise the limit, while half of the descriptors remain for files."""
+        wanted = _CONNECTIONS_PER_DRIVE * len(self._slots.slots)
+        return max(_CONNECTIONS_PER_DRIVE, min(wanted, descriptors.allowed() // 2))
+
     def _take(self, sock: socket.socket) -> None:
         with self._lock:
-            if len(self._connections) >= _MAX_CONNECTIONS:
+            if len(self._connections) >= self._max_connections():
                 sock.close()
                 return
             connection = _Connection(sock, self._slots, self._key, self._forget)
