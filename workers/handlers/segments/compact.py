@@ -22,6 +22,7 @@ from objstore_core.django_helpers import statements
 from objstore_core.jobs import control
 from objstore_core.jobs.catalogue import COMPACT, REPAIR
 from objstore_core.jobs.enqueue import enqueue
+from objstore_core.jobs.models import Job
 from objstore_core.jobs.step import Step
 from storage_nodes import space_policy
 from storage_nodes.cluster.placement import pack_size
@@ -63,7 +64,7 @@ def compact(subject: str, cursor: Any, context: Context) -> Iterator[Step]:
     is_full = context.detail.get("full")
     after = UUID(cursor or (not is_full and control.last_cursor(COMPACT)) or str(UUID(int=0)))
     began = clock.monotonic()
-    done = 0
+    done = Job.objects.filter(pk=context.job_id).values_list("done", flat=True).first() or 0
     jobs, share = config().jobs, _threshold()
     disks = DiskShare()
     while True:

@@ -8,6 +8,7 @@ import pytest
 
 from objstore_core.base import config as configuration
 from objstore_core.base.errors import DriveFull
+from objstore_core.jobs.models import Job
 from tests.support.coded import payload_of
 from tests.support.drives import SealedPack, located
 from tests.support.sparse import coded_packs, leave, state
@@ -94,3 +95,8 @@ def test_it_rests_for_clients_after_progress_unless_space_is_short(drives, monke
     monkeypatch.setattr(compact, "_ROOM", "SELECT 100, 20")
     assert not any(step.rest_s for step in compact.compact("", None, Claim()))
     assert [state(pack.id) for pack in packs] == ["dead"] * 3
+
+
+def test_its_count_continues_after_a_rest(drives):
+    Job.objects.create(id=Claim.job_id, family="compact", done=7)
+    assert [step.done for step in compact.compact("", str(UUID(int=0)), Claim())] == [7]
