@@ -35,6 +35,10 @@ UPDATE clock_state SET journaled = seen
  WHERE journaled IS NULL OR journaled > seen
     OR (SELECT copied FROM journal_state) BETWEEN journaled + interval '10 min' AND seen
 """
+_SLEPT = """
+UPDATE clock_state SET seen = %(until)s
+ WHERE seen BETWEEN %(until)s - make_interval(secs => %(most_s)s) AND %(until)s
+"""
 
 
 class Jump(NamedTuple):
@@ -100,6 +104,11 @@ def observe() -> ExpiryHold:
     ClockState.objects.update(seen=moment, jumps=jumps)
     statements.changed(_JOURNAL_READING)
     return _summary(jumps)
+
+
+def record_sleep(until: datetime) -> bool:
+    """Count the time since the last reading as observed. False if it exceeds the tolerance."""
+    return bool(statements.changed(_SLEPT, until=until, most_s=clock_jumps.TOLERANCE_S))
 
 
 @transaction.atomic

@@ -7,6 +7,7 @@ from datetime import datetime, timedelta
 from objstore_core.base import backoff, clock
 from objstore_core.base.clock_jumps import latest_plausible
 from objstore_core.django_helpers import statements
+from objstore_core.jobs import sleep_state
 from objstore_features.backup.models import Backup, BackupState
 from objstore_features.backup.settings import effective
 
@@ -29,6 +30,12 @@ _LAST_IDLE = """
 SELECT max(finished) FROM job_done
  WHERE family = 'backup_wal' AND finished > now() - interval '1 hour' AND cursor #>> '{}' = %s
 """
+_RECORD_IDLE = """
+INSERT INTO job_done (id, family, subject, key, state, priority, cursor, done, attempts, token,
+    owed_again, cancel_requested, last_error, detail, run_at, created, changed, finished, outcome)
+VALUES (gen_random_uuid(), 'backup_wal', '', 'sleep', 'leased', 0, to_jsonb(%(cursor)s::text), 0, 0,
+    0, false, false, '', '{}', %(at)s, %(at)s, %(at)s, %(at)s, 'done')
+"""
 
 
 def may_wal_wait() -> bool:
@@ -41,8 +48,22 @@ def may_wal_wait() -> bool:
     )
 
 
+def needs_wal_rounds() -> bool:
+    """Whether the archive would fall behind without the `backup_wal` job."""
+    has_chain = BackupState.objects.exclude(chain="").exists()
+    return has_chain and effective().enabled and not may_wal_wait()
+
+
+def record_wal_idle(at: datetime) -> None:
+    """Record the last check of a sleep like an idle round, in whose place it was made."""
+    if BackupState.objects.exclude(chain="").exists():
+        statements.changed(_RECORD_IDLE, at=at, cursor=IDLE)
+
+
 def wal_last_idle() -> datetime | None:
     """When the archive was lately found to lack no change, without being written to."""
+    if sleep_state.is_asleep():
+        return clock.now()
     found: datetime | None = statements.one(_LAST_IDLE, IDLE)
     return found
 

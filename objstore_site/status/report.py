@@ -43,6 +43,7 @@ class Report:
     backups: str | None = None
     whole_restore_from: str | None = None
     keys: str | None = None
+    asleep_since: str | None = None
     problems: list[Problem] = field(default_factory=list)
     acknowledged: list[Problem] = field(default_factory=list)
 
@@ -109,4 +110,6 @@ class Report:
         if self.whole_restore_from:
             restore = f"A restore would be whole back to {self.whole_restore_from}."
         facts |= {"Service": self.service, "Backups": self.backups, "Restore": restore}
+        if self.asleep_since:
+            facts["Asleep"] = f"Writing to the database was last tested at {self.asleep_since}."
         return facts | {"Keys": self.keys}

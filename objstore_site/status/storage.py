@@ -39,6 +39,8 @@ def add_storage(
     report.capacity = cluster["capacity"]
     report.unknown_disks = cluster.get("unknown_disks", 0)
     report.database_standbys = cluster["metadata"]["synchronous_standbys"]
+    if cluster["observed"].get("asleep"):
+        report.asleep_since = cluster["observed"]["last_seen"].isoformat(timespec="seconds")
     if len(down) == len(drives):
         report.problems.append(
             Problem(State.UNAVAILABLE, "No drive is in service.", _SEE_DRIVES, "no-drives")

@@ -77,7 +77,8 @@ class Child:
         """Start it, its output to its log."""
         if self.log.exists() and self.log.stat().st_size > LOG_KEPT:
             self.log.replace(self.log.with_suffix(".log.1"))
-        self.log.touch()
+        if not self.log.exists():  # a new modification time would wake the disk
+            self.log.touch()
         self.log_offset = self.log.stat().st_size
         self.process = self.starter.start(self.command, self.log)
         self.started_at = monotonic()

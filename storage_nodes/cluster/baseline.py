@@ -12,6 +12,7 @@ from dataclasses import asdict, dataclass
 from typing import Any
 
 from objstore_core.django_helpers import statements
+from objstore_core.jobs import sleep_state
 from storage_nodes.cluster import exposure
 from storage_nodes.cluster.redundancy import Redundancy, redundancy
 from storage_nodes.maintenance.layouts import AT_REST, HOLDS_DATA
@@ -53,7 +54,7 @@ class Baseline:
 
     def is_valid(self) -> bool:
         """Whether it is recent, and no drive or node has changed its state since."""
-        is_recent = 0 <= statements.one(_AGE, self.at) <= MAX_AGE_S
+        is_recent = 0 <= statements.one(_AGE, self.at) <= MAX_AGE_S or sleep_state.is_asleep()
         return bool(is_recent and statements.one(_TOPOLOGY) == self.topology)
 
     def current(self) -> tuple[dict[str, Any], Redundancy]:

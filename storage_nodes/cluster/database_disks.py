@@ -21,6 +21,7 @@ from objstore_core.base.config import config
 from objstore_core.base.observability import metrics
 from objstore_core.base.settings.sections import drive_reserve
 from objstore_core.django_helpers import statements
+from objstore_core.jobs import sleep_state
 from objstore_core.jobs.models import DatabaseDisk
 from storage_nodes.cluster.inventory import DATABASE_DISK_STALE_S, IS_DATABASE_FULL
 from storage_nodes.cluster.status_text import size_text
@@ -34,6 +35,7 @@ RECORD_EVERY_S = 20.0
 WAL_BYTES = 6 << 30
 # Writes resume only with this multiple of the reserve, so that the refusal does not flap.
 _RESUME_FACTOR = 1.25
+_NOTABLE_BYTES = 16 << 20
 
 
 @dataclass(frozen=True, kw_only=True)
@@ -63,13 +65,16 @@ class Watcher:
     def __init__(self) -> None:
         self._measure_at = self._record_at = 0.0
         self._recorded: Measurement | None = None
+        # Whether the last measurement succeeded, and found a disk that is not full.
+        self.has_room = False
 
-    def keep(self) -> None:
-        """Called in each round of the dispatcher."""
+    def keep(self, *, is_asleep: bool = False) -> None:
+        """Called in each round of the dispatcher. During a sleep, it records only changes."""
         now = clock.monotonic()
         if now < self._measure_at:
             return
         self._measure_at, before = now + MEASURE_EVERY_S, self._recorded
+        self.has_room = False
         try:
             found = measure_here(was_full=bool(before and before.state == DatabaseDisk.FULL))
         except OSError as error:
@@ -78,8 +83,10 @@ class Watcher:
             return
         if found is None:
             return
+        self.has_room = found.state != DatabaseDisk.FULL
+        is_steady = before and abs(before.free_bytes - found.free_bytes) < _NOTABLE_BYTES
         is_same = before and (before.state, before.is_standby) == (found.state, found.is_standby)
-        if is_same and now < self._record_at:
+        if is_same and (now < self._record_at or (is_asleep and is_steady)):
             return
         key = f"{this_host()} {found.name}"
         DatabaseDisk.objects.update_or_create(id=key, defaults=asdict(found) | {"measured": Now()})
@@ -167,6 +174,8 @@ def _measure(data: Path, path: Path, was_full: bool) -> Measurement:
 
 
 def _fresh() -> QuerySet[DatabaseDisk]:
+    if sleep_state.is_asleep():
+        return DatabaseDisk.objects.order_by("-measured")[:1]
     since = Now() - timedelta(seconds=DATABASE_DISK_STALE_S)
     return DatabaseDisk.objects.filter(measured__gt=since).order_by("free_bytes")
 

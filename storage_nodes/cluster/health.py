@@ -104,6 +104,18 @@ _LEAST = UUID(int=0)
 changed = threading.Event()
 
 
+@dataclass
+class Heartbeats:
+    """Shared with the dispatcher's thread, which pauses them while a single host is idle."""
+
+    are_paused: bool = False
+    # When every node last answered with all its drives, on the monotonic clock.
+    all_answered_at: float = float("-inf")
+
+
+heartbeats = Heartbeats()
+
+
 @dataclass(frozen=True, slots=True)
 class _Node:
     id: UUID
@@ -140,6 +152,8 @@ class Health:
         self._summary: list[Any] = []
         self._states: list[Any] = []
         self._record_at = 0.0
+        self._written: dict[UUID, list[Any]] = {}
+        self._has_skipped = False
 
     async def poll(self) -> None:
         """A `round`, unless the database and every node say what they said in the last one.
@@ -149,6 +163,8 @@ class Health:
         [found] = await self._lanes.fetch(MISC, _FINGERPRINT)
         is_same = found == self._fingerprint and monotonic() < self._record_at
         self._fingerprint = ()
+        if self._has_skipped and not heartbeats.are_paused:
+            is_same = self._has_skipped = False
         if not is_same or not self._is_settled():
             await self.round()
         else:
@@ -160,9 +176,13 @@ class Health:
         [(_, own_heartbeat)] = await self._lanes.fetch(MISC, _FINGERPRINT)
         self._fingerprint = found[0], own_heartbeat
 
+    @property
+    def hears_all(self) -> bool:
+        """Whether no node or drive was missing in the last poll."""
+        return not (self._is_deaf or self._misses or self._away_since)
+
     def _is_settled(self) -> bool:
-        is_pending = self._is_deaf or self._misses or self._away_since or self._owe_after
-        return self._marker.is_settled and not is_pending
+        return self._marker.is_settled and self.hears_all and not self._owe_after
 
     async def round(self) -> None:
         """Ask every node, write down what it says, and owe what follows."""
@@ -249,7 +269,13 @@ class Health:
             return
         self._hears(node)
         seen = [one for one in answer["drives"] if one["uuid"] and one["state"] != "gone"]
-        await self._lanes.fetch(MISC, _SEEN, (node.id, answer["host"], Jsonb(seen)), writes=True)
+        summary = _summarize([answer])
+        if heartbeats.are_paused and summary == self._written.get(node.id):
+            self._has_skipped = True
+        else:
+            given = (node.id, answer["host"], Jsonb(seen))
+            await self._lanes.fetch(MISC, _SEEN, given, writes=True)
+            self._written[node.id] = summary
         if (features := sorted(features_of(answer))) != node.features:
             await self._lanes.fetch(MISC, _FEATURES, (Jsonb(features), node.id), writes=True)
         present = {one["uuid"] for one in seen}
@@ -359,6 +385,8 @@ async def _watch(stop: threading.Event, settings: Config) -> None:
             started = monotonic()
             try:
                 await health.poll()
+                if health.hears_all:
+                    heartbeats.all_answered_at = monotonic()
             except (StoreError, psycopg.Error) as error:
                 log.warning("Health check failed", extra={"why": str(error)})
                 changed.set()

@@ -15,7 +15,7 @@ from objstore_core.base import clock
 from objstore_core.base.config import config
 from objstore_core.base.db.standbys import STANDBYS, Standbys
 from objstore_core.django_helpers import statements
-from objstore_core.jobs import feed_status, instance, trusted_clock
+from objstore_core.jobs import feed_status, instance, sleep_state, trusted_clock
 from storage_nodes.cluster import copy_holds, default_policy, exposure, holds, lost_data, survey
 from storage_nodes.cluster.capacity import is_full
 from storage_nodes.cluster.inventory import DRIVES, DriveView, drive_views
@@ -206,4 +206,5 @@ def _observed() -> dict[str, Any]:
     """Whether anybody has looked at the nodes lately."""
     latest = max((node.last_seen for node in Node.objects.all() if node.last_seen), default=None)
     fresh = latest is not None and abs(clock.now() - latest) < timedelta(seconds=_STALE_AFTER_S)
-    return {"last_seen": latest, "fresh": fresh}
+    asleep = latest is not None and not fresh and sleep_state.is_asleep()
+    return {"last_seen": latest, "fresh": fresh or asleep, "asleep": asleep}

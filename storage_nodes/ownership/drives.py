@@ -10,7 +10,7 @@ from pathlib import Path
 from django.db import transaction
 
 from objstore_core.django_helpers import statements, trail
-from objstore_core.jobs import instance
+from objstore_core.jobs import instance, sleep_state
 from objstore_core.jobs.models import StoreInstance
 from storage_nodes.formats.shard_name import JOURNAL
 from storage_nodes.node.identity import IDENTITY
@@ -28,7 +28,8 @@ SELECT extract(epoch FROM max(greatest(d.last_seen, n.last_seen))) * 1e9
 _IS_ANY_LIVE = """
 SELECT EXISTS (
     SELECT FROM drive d JOIN node n ON n.id = d.node_id,
-           greatest(pg_postmaster_start_time(), now() - interval '30 seconds') AS since
+           greatest(pg_postmaster_start_time(),
+                    CASE WHEN NOT %s THEN now() - interval '30 seconds' END) AS since
      WHERE d.uuid::text = ANY (%s::text[]) AND d.state = 'active'
        AND d.last_seen BETWEEN since AND clock_timestamp()
        AND n.last_seen BETWEEN since AND clock_timestamp())
@@ -57,7 +58,7 @@ def recognize(paths: Mapping[str, Path], run: str = "") -> None:
         unchanged = known - copied
         if len(copied) > len(unchanged) or (not known and _are_newer_than_last_run(present)):
             others = list(row.drives.keys() - present.keys())
-            if suspects or not statements.one(_IS_ANY_LIVE, others):
+            if suspects or not statements.one(_IS_ANY_LIVE, sleep_state.is_asleep(), others):
                 instance.mark_copy(_COPIED, row.generation)
                 row.drives[_SUSPECTS] = sorted(copied | (present.keys() - known))
         elif suspects:

@@ -1,5 +1,7 @@
 """What `objstore status` concludes from the state of nodes, drives and data."""
 
+from datetime import UTC, datetime
+
 import pytest
 
 from objstore_site.status.report import Report
@@ -53,6 +55,13 @@ def report_of(cluster, serving=SERVING):
         ("metadata", {"synchronous_standbys": 0}, "healthy", 0, "depends on its own disk"),
         ("stored", {"journal": {"drives": None}}, "warning", 0, "loss of 2 physical disks"),
         ("observed", {"fresh": False}, "degraded", 3, "dispatcher"),
+        (
+            "observed",
+            {"asleep": True, "last_seen": datetime(2026, 1, 2, tzinfo=UTC)},
+            "healthy",
+            0,
+            "last tested at 2026-01-02",
+        ),
         ("feed", {"journal_lag_s": 900}, "degraded", 3, "900 s behind"),
         ("clock", {"jump_s": 259_200, "wait_s": 600}, "warning", 0, "clock skipped 3 days"),
         ("ownership", {"waiting": ["CDN purges"]}, "warning", 0, "waits: CDN purges"),

@@ -27,6 +27,7 @@ from storage_nodes.cluster import database_disks
 from workers.runtime import slots, waking
 from workers.runtime.gauges import Gauges
 from workers.runtime.runner import Due
+from workers.runtime.sleep import Sleep
 
 log = logging.getLogger(__name__)
 
@@ -138,21 +139,30 @@ class Dispatcher:
 
 
 def run(
-    stop: threading.Event, dispatcher: Dispatcher | None = None, *, with_beat: bool = False
+    stop: threading.Event,
+    dispatcher: Dispatcher | None = None,
+    *,
+    with_beat: bool = False,
+    may_sleep: bool = False,
 ) -> None:
     """Dispatch until `stop` is set; failures of PostgreSQL or Redis are waited out."""
     dispatcher, gauges = dispatcher or Dispatcher(), Gauges()
     database_disk = database_disks.Watcher()
     ticker, clock_watcher = slots.Ticker(), trusted_clock.Watcher()
+    sleep = Sleep(database_disk, is_allowed=may_sleep)
     while not stop.is_set():
         try:
             _listen()
             while not stop.is_set():
-                database_disk.keep()  # first, because a full disk may also stop Redis
-                clock_watcher.keep()
+                # First, because a full disk may also stop Redis.
+                database_disk.keep(is_asleep=sleep.is_asleep)
+                _keep_sleep(sleep)
+                if not sleep.is_asleep:
+                    clock_watcher.keep()
                 if with_beat:
                     _tick(ticker)
-                _round(dispatcher, gauges)
+                if _round(dispatcher, gauges):
+                    sleep.wake()
                 wait_s = config().jobs.poll_s
                 if with_beat:
                     wait_s = min(wait_s, slots.TICK_S - clock.timestamp() % slots.TICK_S)
@@ -161,10 +171,11 @@ def run(
             log.warning("Dispatcher restarting", extra={"why": f"{type(why).__name__}: {why}"})
             connection.close()
             stop.wait(RETRY_AFTER_S)
+    sleep.close()
     connection.close()
 
 
-def _round(dispatcher: Dispatcher, gauges: Gauges) -> None:
+def _round(dispatcher: Dispatcher, gauges: Gauges) -> int:
     """Without Redis every round may fail, but the gauges need only the database."""
     try:
         sent = dispatcher.round()
@@ -173,6 +184,18 @@ def _round(dispatcher: Dispatcher, gauges: Gauges) -> None:
             gauges.keep()
         raise
     gauges.keep(is_idle=not sent)
+    return sent
+
+
+def _keep_sleep(sleep: Sleep) -> None:
+    """A failing check must hold up neither the heartbeats nor the jobs."""
+    try:
+        sleep.keep()
+    except Error as error:
+        if not connection.is_usable():
+            raise
+        log.warning("Idle check failed", extra={"why": str(error)})
+        sleep.wake()
 
 
 def _tick(ticker: slots.Ticker) -> None:

@@ -7,6 +7,7 @@ import json
 from objstore_core.base import clock
 from objstore_core.base.config import config
 from objstore_core.django_helpers import statements
+from objstore_core.jobs import sleep_state
 from objstore_core.jobs.catalogue import FAMILIES
 from objstore_features.backup import due as backups_due
 
@@ -33,6 +34,7 @@ def _settings() -> dict[str, float | bool]:
         "trash_s": jobs.trash_s,
         "compact_after_s": jobs.compact_after_s,
         "backup_is_due": backups_due.has_work(),
+        "is_asleep": sleep_state.is_asleep(),
     }
 
 

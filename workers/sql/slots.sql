@@ -46,7 +46,7 @@ BEGIN
 END
 $$;
 
--- `settings` has the host's trash_s and compact_after_s, and backup_is_due.
+-- `settings` has the host's trash_s and compact_after_s, backup_is_due and is_asleep.
 -- The answer is yes once an hour in any case, which bounds the delay of whatever a condition misses.
 CREATE OR REPLACE FUNCTION slot_has_work(the_family text, settings jsonb) RETURNS boolean
 LANGUAGE plpgsql SET enable_seqscan = off SET jit = off SET plan_cache_mode = force_generic_plan AS $$
@@ -57,6 +57,9 @@ DECLARE
     may_tend boolean;
     rest interval;
     began timestamptz;
+    -- Upkeep that is due every ten minutes does not wake a store.
+    upkeep_due timestamptz := CASE WHEN settings @> '{"is_asleep": true}' THEN '-infinity'
+                                   ELSE date_bin('10 min', now(), 'epoch') END;
 BEGIN
     IF the_family = 'identity_sync' THEN
         RETURN EXISTS (SELECT FROM identity_source);
@@ -145,7 +148,7 @@ BEGIN
         WHEN 'survey' THEN
             -- The status of a large store relies on a survey of the last 15 minutes.
             RETURN store_active_since(last - interval '5 min') AND EXISTS (SELECT FROM segment)
-                OR last < date_bin('10 min', now(), 'epoch') AND EXISTS (SELECT FROM segment OFFSET 2000);
+                OR last < upkeep_due AND EXISTS (SELECT FROM segment OFFSET 2000);
         WHEN 'check_recent' THEN
             RETURN store_active_since(last - interval '1 min') AND (
                 EXISTS (SELECT FROM segment WHERE state = 'open')
@@ -176,11 +179,11 @@ BEGIN
             RETURN (settings ->> 'backup_is_due')::boolean OR EXISTS (
                 SELECT FROM backup_state WHERE destination <> '' AND (
                     maintained IS NULL OR maintenance_error <> '' OR degraded_files > 0
-                    OR last < date_bin('10 min', now(), 'epoch') OR store_active_since(last)));
+                    OR last < upkeep_due OR store_active_since(last)));
         WHEN 'backup_wal' THEN
             -- Without a chain, the job drops the slot that Patroni creates.
             RETURN coalesce((
-                SELECT wal_error <> '' OR archived < date_bin('10 min', now(), 'epoch')
+                SELECT wal_error <> '' OR archived < upkeep_due
                     OR store_active_since(archived) FROM backup_state WHERE chain <> ''
             ), EXISTS (SELECT FROM pg_replication_slots) AND store_active_since(last));
         ELSE

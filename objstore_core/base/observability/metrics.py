@@ -9,6 +9,8 @@ and then. It holds a lock beside that file for as long as it lives: process ids 
 another container. Counters of processes that ended are folded into `retired.json`, so that sums
 never fall. Gauges are summed over living processes; those of the store as a whole are the word of
 whoever measured last, and nobody's when that is more than `FRESH_S` ago.
+
+Once a store has slept, a process whose counters are unchanged writes to `memory_directory` instead.
 """
 
 # ruff: noqa: E501  one line per entry, whatever its length
@@ -33,6 +35,7 @@ from prometheus_client.registry import Collector
 
 from objstore_core.base import clock
 from objstore_core.base.config import config
+from objstore_core.base.observability import memory_directory
 from objstore_core.base.observability.peers import Peers
 
 Labels = tuple[str, ...]
@@ -286,6 +289,22 @@ def write(directory: Path, process: str) -> None:
     """Write this process's numbers down; readers see the old file or the new one."""
     target = _own_file(directory, process)
     content = orjson.dumps(snapshot())
+    memory = memory_directory.find(directory)
+    if memory and target in _written and _counters(content) == _counters(_written[target]):
+        with suppress(OSError):  # it may be full, or just removed
+            _replace(memory / target.name, content)
+            return
+    _replace(target, content)
+    if memory:
+        (memory / target.name).unlink(missing_ok=True)
+
+
+def _counters(content: bytes) -> dict[str, list[Any]]:
+    rows = orjson.loads(content)
+    return {name: rows[name] for name in rows if _kind(name) in (COUNTER, HISTOGRAM)}
+
+
+def _replace(target: Path, content: bytes) -> None:
     if _written.get(target) == content:
         with suppress(FileNotFoundError):
             os.utime(target)
@@ -299,9 +318,13 @@ def write(directory: Path, process: str) -> None:
 def has_readers(directory: Path) -> bool:
     """Whether the sums were asked for in the last ten minutes."""
     try:
-        return abs(clock.timestamp() - (directory / "lock").stat().st_mtime) < 600
+        return abs(clock.timestamp() - _read_marker(directory).stat().st_mtime) < 600
     except OSError:
         return False
+
+
+def _read_marker(directory: Path) -> Path:
+    return (memory_directory.find(directory) or directory) / "lock"
 
 
 def exposition(directory: Path) -> str:
@@ -384,14 +407,23 @@ def _sums(directory: Path) -> Numbers:
     directory.mkdir(parents=True, exist_ok=True)
     sums: Numbers = {}
     with _locked(directory):
-        os.utime(directory / "lock")  # for `has_readers`
+        with suppress(OSError):
+            _read_marker(directory).touch()
         _retire(directory)
         fresh_since = clock.timestamp() - FRESH_S
-        written = [(path.stat().st_mtime, path) for path in directory.glob("*.json")]
-        for written_at, path in sorted(written):
-            rows, is_fresh = _load(path), written_at >= fresh_since
+        written = map(_latest, sorted(directory.glob("*.json")))
+        for written_at, rows in sorted(written, key=lambda one: one[0]):
+            is_fresh = written_at >= fresh_since
             _merge(sums, {n: rows[n] for n in rows if is_fresh or _kind(n) != STATE})
     return sums
+
+
+def _latest(path: Path) -> tuple[float, dict[str, list[Any]]]:
+    """When a process last wrote its numbers, and what they were."""
+    if (memory := memory_directory.find(path.parent)) and (rows := _load(memory / path.name)):
+        with suppress(FileNotFoundError):
+            return (memory / path.name).stat().st_mtime, rows
+    return path.stat().st_mtime, _load(path)
 
 
 def _retire(directory: Path) -> None:
@@ -408,6 +440,8 @@ def _retire(directory: Path) -> None:
     draft.write_bytes(orjson.dumps(_to_rows(sums)))
     draft.replace(retired)
     for path in ended:
+        if memory := memory_directory.find(directory):
+            (memory / path.name).unlink(missing_ok=True)
         for suffix in (".json", ".draft", _ALIVE):
             path.with_suffix(suffix).unlink(missing_ok=True)
 

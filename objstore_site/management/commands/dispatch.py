@@ -16,6 +16,7 @@ from objstore_core.base import activation
 from objstore_core.base.config import config
 from objstore_core.base.observability import logs
 from objstore_core.django_helpers.commands import StoreCommand
+from objstore_site.home import membership
 from storage_nodes.cluster import health
 from workers.runtime import dispatcher
 
@@ -50,7 +51,8 @@ class Command(StoreCommand):
         threading.Thread(
             target=_monitor, args=(stop, runner, roles), name="status", daemon=True
         ).start()
-        dispatcher.run(stop, direct, with_beat=options["with_beat"])
+        may_sleep = bool(runner and config().cluster.idle_s and not membership.read(config().home))
+        dispatcher.run(stop, direct, with_beat=options["with_beat"], may_sleep=may_sleep)
         watching.join(timeout=10)
 
 

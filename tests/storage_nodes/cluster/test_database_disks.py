@@ -31,10 +31,10 @@ def measure(monkeypatch):
     monkeypatch.setattr(database_disks, "MEASURE_EVERY_S", 0)
     watcher, usage = database_disks.Watcher(), shutil.disk_usage("/")
 
-    def with_free(free_gib, size_gib=100):
+    def with_free(free_gib, size_gib=100, **options):
         disk = usage._replace(total=size_gib * GIB, free=int(free_gib * GIB))
         monkeypatch.setattr(shutil, "disk_usage", lambda path: disk)
-        watcher.keep()
+        watcher.keep(**options)
         return [disk.state for disk in database_disks.current()]
 
     return with_free
@@ -90,4 +90,18 @@ def test_writes_go_on_while_one_standby_has_room(data, measure):
     assert "That standby may stop" in database_disks.problems()[0].text
 
     DatabaseDisk.objects.filter(name="other").update(state="full")
+    assert database_disks.is_full()
+
+
+def test_during_a_sleep_only_changes_are_recorded_and_the_old_row_counts(
+    data, measure, monkeypatch
+):
+    monkeypatch.setattr(database_disks, "RECORD_EVERY_S", 0)
+    monkeypatch.setattr(database_disks.sleep_state, "is_asleep", lambda: True)
+    measure(6)
+    DatabaseDisk.objects.update(measured=(long_ago := clock.now() - timedelta(minutes=30)))
+
+    assert measure(6, is_asleep=True) == ["low"]
+    assert DatabaseDisk.objects.get().measured == long_ago
+    assert measure(0.5, is_asleep=True) == ["full"]
     assert database_disks.is_full()

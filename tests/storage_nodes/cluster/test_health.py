@@ -14,7 +14,7 @@ from objstore_core.base import clock
 from objstore_core.base import config as configuration
 from objstore_core.base.config import config
 from objstore_core.base.db.pools import Lanes
-from storage_nodes.cluster.health import NODE_PATIENCE, Health, run
+from storage_nodes.cluster.health import NODE_PATIENCE, Health, heartbeats, run
 from storage_nodes.formats.shard_name import ShardName
 from storage_nodes.node.keyfile import NodeKey
 from tests.support.clock import ShiftedClock
@@ -410,3 +410,21 @@ async def test_the_release_is_recorded_and_a_drive_that_was_rolled_back_is_scrub
     scrubs = rows.execute("select key from job where detail ? 'rolled_back'").fetchall()
     assert scrubs == [(f"drive:{first}",)]
     assert rows.execute("select features ? 'compression' from node").fetchall() == [(True,)]
+
+
+async def test_paused_heartbeats_record_only_changes(own, rows, monkeypatch):
+    async def writes(step):
+        before = rows.execute("select last_seen from node").fetchone()
+        await step()
+        return rows.execute("select last_seen from node").fetchone() != before
+
+    async with watching(own, rows) as health:
+        monkeypatch.setattr(heartbeats, "are_paused", True)
+        await eventually(lambda: writes(health.round), False)
+        heartbeats.are_paused = False
+        assert await writes(health.poll)
+
+        heartbeats.are_paused = True
+        async with drive_away(own):
+            assert await writes(health.poll)
+            assert not health.hears_all

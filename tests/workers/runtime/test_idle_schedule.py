@@ -100,3 +100,16 @@ def test_only_an_idle_store_spares_its_drives_the_wal(change, may_wait):
     BackupState.change(chain="a", destination="drives", archived=TransactionNow(), archived_lsn=lsn)
     statements.changed(change)
     assert due.may_wal_wait() is may_wait
+
+
+def test_only_real_work_wakes_a_sleeping_store():
+    assert with_work(is_asleep=True, backup_is_due=True) == {"backup"}
+    query = "SELECT slot_has_work('backup_wal', jsonb_build_object('is_asleep', %s))"
+    with transaction.atomic():
+        statements.changed(
+            "CREATE OR REPLACE FUNCTION store_active_since(since timestamptz) RETURNS boolean"
+            " LANGUAGE sql AS 'SELECT false'; UPDATE job_family SET last_slot = now();"
+            " UPDATE backup_state SET chain = 'a', archived = now() - interval '20 min'"
+        )
+        assert [statements.one(query, is_asleep) for is_asleep in (False, True)] == [True, False]
+        transaction.set_rollback(True)

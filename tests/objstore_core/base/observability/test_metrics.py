@@ -17,7 +17,7 @@ import orjson
 import pytest
 
 from objstore_core.base import clock
-from objstore_core.base.observability import metrics
+from objstore_core.base.observability import memory_directory, metrics
 from objstore_core.base.observability.metrics import (
     COUNTER,
     FRESH_S,
@@ -268,3 +268,24 @@ def test_every_metric_is_exposed_with_its_meaning(tmp_path: Path) -> None:
     shown = metrics.exposition(tmp_path)
 
     assert all(f"# HELP {name} " in shown for name in metrics.table)
+
+
+def test_with_a_memory_directory_only_counters_reach_the_disk(tmp_path, monkeypatch) -> None:
+    monkeypatch.setattr(memory_directory, "PARENT", tmp_path)
+    directory, state, counter = tmp_path / "metrics", make(STATE), make(COUNTER)
+    metrics.write(directory, "gateway")
+    memory_directory.create(directory)
+    for path in (on_disk := [directory, *directory.iterdir()]):
+        os.utime(path, (0, 0))
+
+    state.set(5)
+    metrics.write(directory, "gateway")
+    assert metrics.totals(directory)[state.name] == {(): 5}
+    assert metrics.has_readers(directory)
+    assert {path.stat().st_mtime for path in on_disk} == {0}
+
+    counter.add()
+    metrics.write(directory, "gateway")
+    assert metrics.totals(directory)[counter.name] == {(): 1}
+    memory_directory.remove(directory)
+    assert metrics.totals(directory)[counter.name] == {(): 1}
