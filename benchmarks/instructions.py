@@ -67,9 +67,10 @@ int epoll_wait(int fd, void *events, int most, int timeout) {
 """
 # The last level stands for a core's own cache, since other programs share the next.
 _CACHES = ("--cache-sim=yes", "--I1=32768,8,64", "--D1=32768,8,64", "--LL=1048576,16,64")
-_BACKENDS = (
-    "SELECT pid FROM pg_stat_activity WHERE usename = 'measured' AND query ~ 'find_|commit_|_epoch'"
-)
+_BACKENDS = """
+SELECT pid FROM pg_stat_activity
+ WHERE usename = 'measured' AND (query ~ 'find_|commit_|_epoch' OR pid = ANY (%s))
+"""
 _PAUSE = """
 INSERT INTO job_family (name, paused, changed) SELECT unnest(%s::text[]), true, now()
     ON CONFLICT (name) DO UPDATE SET paused = true
@@ -187,9 +188,11 @@ def _start(
     for method in _METHODS:
         asyncio.run(_send(signer, method, range(_WARM_UP)))
     observer = cleanup.enter_context(psycopg.connect(postgres.url(), autocommit=True))
+    backends: dict[int, str] = {}
 
     def pids() -> dict[int, str]:
-        backends = {pid: "PostgreSQL" for (pid,) in observer.execute(_BACKENDS)}
+        nonlocal backends
+        backends = {pid: "PostgreSQL" for (pid,) in observer.execute(_BACKENDS, [list(backends)])}
         return {one.pid: "Gateway" for one in gateway.children()} | backends
 
     return signer, pids, dumps
