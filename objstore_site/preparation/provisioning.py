@@ -39,7 +39,6 @@ from objstore_site.system.network import bracketed
 from storage_nodes.cluster import compression, copy_holds, default_policy, holds
 from storage_nodes.node import one_drive
 from storage_nodes.policy import policy
-from workers.runtime import sleep
 
 
 class Provisioning:
@@ -57,7 +56,6 @@ class Provisioning:
         """Prepare the keys, and register this home's nodes with `paths` or their usual drives."""
         current, self._paths = self._config, paths
         migrating.prepare_today()
-        sleep.end_interrupted()
         trusted_clock.observe()
         new_copy.isolate(current, actor=ACTOR)
         if not copy_holds.current():

@@ -16,7 +16,6 @@ from django.db import Error, connection, transaction
 
 from objstore_core.base import clock
 from objstore_core.base.config import config
-from objstore_core.base.io.files import replace_durably
 from objstore_core.base.observability import memory_directory
 from objstore_core.django_helpers import statements
 from objstore_core.jobs import sleep_state, trusted_clock
@@ -25,8 +24,6 @@ from storage_nodes.cluster import database_disks, health
 
 log = logging.getLogger(__name__)
 
-# It exists during a sleep and has its planned end, for the start after a kill.
-FILE = "run/asleep.txt"
 AFTER_CHANGE_S, AFTER_JOB_S, CHECK_EVERY_S = 180.0, 40.0, 5.0
 # By then, autovacuum and the checks of status have dirtied the pages that they are going to.
 CHECKPOINT_AFTER_S = 65.0
@@ -48,8 +45,6 @@ class Sleep:
 
     def __init__(self, disk: database_disks.Watcher, *, is_allowed: bool) -> None:
         self._disk, self._is_allowed, self._home = disk, is_allowed, config().home
-        self._file = self._home / FILE
-        self._may_have_been_killed = is_allowed
         self._is_announced = False
         self._check_at, self._checkpoint_at = 0.0, float("inf")
         self._busy_at = clock.monotonic()
@@ -64,9 +59,6 @@ class Sleep:
         """Fall asleep or wake up. Called in each round, before the clock is observed."""
         if not self._is_allowed or clock.monotonic() < self._check_at:
             return
-        if self._may_have_been_killed:
-            end_interrupted()
-            self._may_have_been_killed = False
         if self._idle_at is not None:
             self._continue(self._idle_at)
         elif self._is_announced:  # one check after the wake-up, when the heartbeats are back
@@ -103,12 +95,6 @@ class Sleep:
         now = _database_time()
         if trusted_clock.observe():
             return
-        try:
-            replace_durably(self._file, f"{_next_hour(now).timestamp():.0f}\n")
-        except OSError as error:
-            log.warning("Heartbeats cannot be paused", extra={"why": str(error)})
-            self.wake()
-            return
         memory_directory.create(self._home / "run" / "metrics")
         self._idle_at, self._checkpoint_at = now, clock.monotonic() + CHECKPOINT_AFTER_S
         self._is_announced = health.heartbeats.are_paused = True
@@ -129,29 +115,19 @@ class Sleep:
     def _is_writable(self) -> bool:
         """The kernel refuses these without I/O if a file system is gone, shut down or read-only."""
         try:
-            os.close(os.open(self._file, os.O_WRONLY))
+            os.close(os.open(self._home / "postgresql" / "PG_VERSION", os.O_WRONLY))
         except OSError:
             return False
-        return os.access(self._home / "postgresql", os.W_OK)
-
-
-def end_interrupted() -> None:
-    """After a kill, count the sleep up to its planned end. Call it before observing the clock."""
-    try:
-        planned_end = datetime.fromtimestamp(int((config().home / FILE).read_text()), UTC)
-    except (OSError, ValueError, OverflowError):
-        return
-    _record_end(min(planned_end, _database_time()))
+        return os.access(self._home / "run", os.W_OK)
 
 
 def _record_end(idle_at: datetime) -> None:
-    """Without this record, the sleep counts as downtime, which is safe."""
+    """Without this record, as after a kill, the sleep counts as downtime, which is safe."""
     try:
         with transaction.atomic():
             if trusted_clock.record_sleep(idle_at):
                 backups_due.record_wal_idle(idle_at)
-        (config().home / FILE).unlink(missing_ok=True)
-    except (Error, OSError) as error:
+    except Error as error:
         log.warning("The end of a sleep was not recorded", extra={"why": str(error)})
 
 

@@ -26,6 +26,7 @@ def host(journaled, tmp_path, monkeypatch):
     """A host that has just fallen asleep, ten seconds before a full hour."""
     for name in ("run", "postgresql"):
         (tmp_path / name).mkdir()
+    (tmp_path / "postgresql/PG_VERSION").touch()
     for name in ("AFTER_CHANGE_S", "AFTER_JOB_S", "CHECK_EVERY_S"):
         monkeypatch.setattr(sleep, name, 0)
     host = SimpleNamespace(now=clock.now().replace(minute=59, second=50), has_room=True)
@@ -61,8 +62,8 @@ CAUSES = {
     "unarchived WAL": lambda host: BackupState.change(chain="a", destination="/backups"),
     "silent node": lambda host: setattr(health.heartbeats, "all_answered_at", 0),
     "full disk": lambda host: setattr(host, "has_room", False),
-    "vanished home": lambda host: (config().home / sleep.FILE).unlink(),
-    "vanished database": lambda host: (config().home / "postgresql").rmdir(),
+    "vanished home": lambda host: (config().home / "run").rmdir(),
+    "vanished database": lambda host: (config().home / "postgresql/PG_VERSION").unlink(),
     "full hour": lambda host: setattr(host, "now", host.now + timedelta(seconds=10)),
     "clock set back": lambda host: setattr(host, "now", host.now - HOUR),
 }
@@ -97,19 +98,10 @@ def test_a_jump_during_a_sleep_is_measured_exactly(host):
     assert trusted_clock.observe().jump_s == 5400
 
 
-@pytest.mark.parametrize(("down_hours", "is_held"), [(0.9, False), (1.1, True)])
-def test_after_a_kill_the_sleep_does_not_count_as_downtime(host, down_hours, is_held):
+def test_a_kill_during_a_sleep_does_not_widen_the_clocks_tolerance(host):
     ClockState.objects.update(seen=host.now - 0.9 * HOUR)
-    host.now += down_hours * HOUR
-    sleep.end_interrupted()
-    assert bool(trusted_clock.observe()) is is_held
-    assert not (config().home / sleep.FILE).exists()
-
-
-def test_a_wrong_file_cannot_hide_a_jump(host):
-    host.now += 48 * HOUR
-    (config().home / sleep.FILE).write_text(f"{host.now.timestamp():.0f}")
-    sleep.end_interrupted()
+    host.now += 0.2 * HOUR
+    sleep.Sleep(host, is_allowed=True).keep()
     assert trusted_clock.observe()
 
 
