@@ -8,11 +8,13 @@ from django.db.models import F
 
 from objstore_api.dashboard import attention
 from objstore_core.base import clock
+from objstore_core.base.config import config
 from objstore_core.django_helpers import statements
 from objstore_core.jobs import trusted_clock
 from objstore_core.jobs.models import ClockState, Job
 from objstore_features.backup import due
 from objstore_features.backup.models import Backup, BackupState
+from storage_nodes.node import keyfile
 from tests.support.in_process.tiered import mark_journaled
 from workers.handlers.housekeeping.reschedule import reschedule
 
@@ -82,6 +84,7 @@ def test_correcting_the_clock_ends_the_hold():
 
 
 def test_the_log_and_the_dashboard_name_the_jump_and_the_command(caplog):
+    keyfile.load_or_create(config().nodes.key_file)
     move_clock(days=365)
     trusted_clock.Watcher().keep()
 
