@@ -18,7 +18,7 @@ from dataclasses import dataclass
 from pathlib import Path
 from urllib.parse import quote, urlsplit
 
-from benchmarks.streams import Stream, connect
+from benchmarks.streams import PlainStream, Stream, connect
 from objstore_core.base import clock
 
 UNSIGNED = "UNSIGNED-PAYLOAD"
@@ -274,6 +274,8 @@ class Connection:
             raise Fault("more bytes than the content-length said")
         sink.take(first)
         left -= len(first)
+        if left and isinstance(opened, PlainStream):
+            opened.acknowledge()  # Garage holds the body back until then, which takes Linux 40 ms
         while left:
             count = await opened.receive(self._view[: min(left, len(self._buffer))])
             if count == 0:

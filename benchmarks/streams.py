@@ -18,6 +18,7 @@ class PlainStream:
         self.send = partial(loop.sock_sendall, connection)
         self.receive = partial(loop.sock_recv_into, connection)
         self.close = connection.close
+        self.acknowledge = partial(connection.setsockopt, socket.SOL_TCP, socket.TCP_QUICKACK, 1)
 
 
 class TlsStream:
