@@ -59,7 +59,7 @@ def test_a_backup_is_due_a_day_after_the_last():
     Backup.objects.create(
         id="a", state="verified", finished=last, chain="c", size_bytes=1, stored_bytes=1
     )
-    state = BackupState(attempted=last, chain="c")
+    state = BackupState(attempted=last, failures=0, chain="c")
 
     assert not due.is_due(state, last + timedelta(hours=23))
     assert due.is_due(state, last + timedelta(hours=24))
