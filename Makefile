@@ -22,7 +22,7 @@ SELECT = $(or $(TESTS),--suite $(1) tests)
 PYTEST = $(PYTHON) -m pytest $(PYTEST_FLAGS) --timings build/timings/$@.jsonl $(ARGS)
 COVERAGE := $(PYTHON) -m coverage
 
-.PHONY: help venv venv-dev run run-regions run-cluster venv-test servers test test-system test-quick test-extended coverage lint types docs docs-serve format bench soak dist chaos damage-sweep host-campaign release-check cluster-test deploy-check pythons-test image-test compose-test systemd-test helm-test clients conformance swift-conformance fuzz lock clean
+.PHONY: help venv venv-dev run run-regions run-cluster venv-test servers test test-system test-quick test-extended coverage lint types docs docs-serve format bench soak dist publish chaos damage-sweep host-campaign release-check cluster-test deploy-check pythons-test image-test compose-test systemd-test helm-test clients conformance swift-conformance fuzz lock clean
 
 help: ## List these commands
 	@awk 'BEGIN {FS = ":.*## "} /^[a-z-]+:.*## / {printf "  make %-14s %s\n", $$1, $$2}' $(MAKEFILE_LIST)
@@ -158,6 +158,9 @@ dist: venv-dev ## Build the wheel, the source archive and SHA256SUMS of this com
 		|| { echo "The wheel lacks the C extension (Debian: apt install gcc python3-dev)." >&2; exit 1; }
 	mv build/dist/files dist && cd dist && sha256sum *.whl *.tar.gz | tee SHA256SUMS
 
+publish: ## Build, try and push both images for amd64 and arm64: make publish REGISTRY=HOST/NAME
+	@bash deploy/image-build/publish.sh
+
 chaos: venv ## Run the long fault-injection tests: kills, lost drives, power cuts, bit rot
 	$(PYTHON) -m tests.chaos $(ARGS)
 
@@ -183,7 +186,7 @@ pythons-test: venv ## As root: install on conda-forge's oldest and newest suppor
 
 image-test: venv ## As root: build the image with Podman, and test it in containers
 	$(PYTHON) -m tests.image.build full slim
-	$(PYTHON) -m pytest --timeout 900 $(ARGS) tests/image/check_image.py tests/image/check_contents.py
+	$(PYTHON) -m pytest --timeout 900 $(ARGS) tests/image/check_image.py tests/image/check_contents.py tests/image/check_publish.py
 
 compose-test: venv ## As root: run both Compose files under Podman, and kill their containers
 	$(PYTHON) -m tests.image.build full postgres redis haproxy host
