@@ -88,7 +88,7 @@ def _revoke_unrecorded(host: str, actor: str) -> list[str]:
         tokens.revoke(token, actor)
     return [
         f"The operator token of {host} is revoked. The host has not recorded its root key and"
-        " password, so replace them with `objstore key rotate` and `objstore changepassword`."
+        " password, so replace them with `objstore key rotate KEY` and `objstore changepassword`."
     ]
 
 

@@ -54,10 +54,15 @@ def test_credentials_come_from_files_as_editors_save_them(tmp_path, encoding):
     assert variables.ignored(given) == ["MINIO_ODD"]
 
 
-@pytest.mark.parametrize("name", ["MINIO_KMS_AUTO_ENCRYPTION", "MINIO_IDENTITY_PLUGIN_URL"])
+@pytest.mark.parametrize("name", ["MINIO_KMS_KES_ENDPOINT", "MINIO_IDENTITY_PLUGIN_URL"])
 def test_a_variable_that_protects_something_is_not_passed_over(name):
     with pytest.raises(Complaint, match=name):
         variables.settings({name: "on"})
+
+
+def test_automatic_encryption_is_applied():
+    found = variables.settings({"MINIO_KMS_AUTO_ENCRYPTION": "on"})
+    assert found["OBJSTORE_ENCRYPTION_ALWAYS"].text == "on"
 
 
 def test_minios_kms_key_gives_its_name_and_never_shows_its_secret(tmp_path):

@@ -232,7 +232,9 @@ def test_metadata_need_not_be_utf_8(drives):
         table, inline = editing.split(record.read_bytes())
         record.write_bytes(editing.join(table.replace(b"Blue", b"Gr\xfcn"), inline))
 
-    assert walked(drives)["headers"].versions[0].metadata["colour"] == "Grün"
+    value = walked(drives)["headers"].versions[0].metadata["colour"]
+    stored = value.encode(errors="surrogateescape")
+    assert stored == b"Gr\xfcn"
 
 
 def test_files_without_a_record_are_reported(drives):
