@@ -196,6 +196,7 @@ def test_the_owner_can_read_what_the_others_cannot(schema, values, api):
 
     assert missing == {
         "node",
+        "minio_volume",
         "drive",
         "job",
         "event_target",
