@@ -79,6 +79,7 @@ def keep_the_rest(stage: Staged) -> list[str]:
     for table, where in (dict.fromkeys(_NAMESPACE, "true") | OF_BUCKETS).items():
         stage.drop(table, where)
         stage.take(table, where)
+    stage.take("missed_delete", _IS_SHARED)
     stage.run(_CLOSE_DELETED)
     resolve = "`objstore namespace resolve`"
     sentences = {

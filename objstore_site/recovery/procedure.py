@@ -173,6 +173,7 @@ def run(
             may_pause=plan.cause == RESTORE or plan.goes_back,
         )
         result.outcome.notes += notes
+        connection.execute("SELECT repeat_recovered_deletes()")
     return result
 
 

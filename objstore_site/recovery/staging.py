@@ -214,6 +214,7 @@ def staged(connection: Connection, journal: History) -> Iterator[Staged]:
     stage.run(_SOURCE, journal.lineage, journal.last.xid)
     with schema.cached():  # disabling the triggers has locked the tables
         _take_newest(stage)  # first, because the trusted time decides which locks hold
+        stage.run_file("missed_deletes.sql")
         yield stage
         _prune(stage)
         if stage.run(_HOMELESS)[0][0]:

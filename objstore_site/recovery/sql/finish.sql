@@ -37,8 +37,11 @@ DELETE FROM temp_url_key t
  WHERE t.access_key_id IS NOT NULL AND NOT EXISTS (SELECT FROM access_key k WHERE k.id = t.access_key_id)
     OR t.bucket_id IS NOT NULL AND NOT EXISTS (SELECT FROM bucket b WHERE b.id = t.bucket_id);
 
--- A delete in one history says nothing about the versions of the other.
-DELETE FROM missed_delete;
+-- A missed delete stays only for the version that it meant, whose key and rank may have changed.
+DELETE FROM missed_delete m WHERE NOT EXISTS (SELECT FROM meant_version JOIN version USING (id) WHERE delete_id = m.id);
+UPDATE missed_delete m
+   SET key = v.key, version_id = CASE WHEN NOT v.is_null THEN v.id END, seq = 1 - v.rank, created = greatest(created, v.last_modified)
+  FROM meant_version JOIN version v USING (id) WHERE delete_id = m.id;
 
 DELETE FROM usage_delta;
 DELETE FROM quota_bound;

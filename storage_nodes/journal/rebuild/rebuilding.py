@@ -95,6 +95,7 @@ def rebuild(
         report.notes += new_history.begin_history(connection, found, "rebuild")
         for finish in finishers:
             finish(connection, told, report)
+        connection.execute("SELECT repeat_recovered_deletes()")
         if (adopted := adopt_key(connection, config().nodes.key_file)) and not made:
             report.notes.append(adopted)
         if without_keys:

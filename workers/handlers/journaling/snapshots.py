@@ -6,7 +6,7 @@ That is the journal so far or, where that is unusable, the database's indexes an
 from __future__ import annotations
 
 from collections.abc import Sequence
-from contextlib import closing
+from contextlib import closing, suppress
 from typing import NamedTuple
 
 import psycopg
@@ -27,6 +27,10 @@ from workers.helpers.storage import Storage, run
 
 _PIECE_BYTES = 1 << 20
 _AGAIN_AFTER_S = 15.0
+MAX_OVERDUE_DELETES = 10_000
+_OVERDUE_DELETES = """
+SELECT FROM missed_delete WHERE created < now() - interval '3 days' OFFSET %s LIMIT 1
+"""
 
 
 class Written(NamedTuple):
@@ -43,6 +47,7 @@ def write(known: queries.State, here: Storage, drives: Sequence[int], pace: Pace
     try:
         with database.connect() as writer:
             findings.raise_recorded(writer)
+            _clear_overdue_deletes(known, here, writer, pace)
             if (after := queries.take_number(known)) is None:
                 raise NotYet("another journal job ran concurrently", after_s=2.0)
             header = JournalHeader(
@@ -67,6 +72,16 @@ def write(known: queries.State, here: Storage, drives: Sequence[int], pace: Pace
         # The whole check decides, because a damaged index would look the same.
         statements.rows("SELECT metadata_suspect()")
         raise NotYet(f"the database may be damaged: {error}", after_s=_AGAIN_AFTER_S) from error
+
+
+def _clear_overdue_deletes(
+    known: queries.State, here: Storage, writer: Connection, pace: Pace
+) -> None:
+    """Only a check clears missed deletes, so they pile up while its job is paused."""
+    may_wait = known.snapshot is not None and not known.file_is_missing
+    if may_wait and writer.execute(_OVERDUE_DELETES, [MAX_OVERDUE_DELETES]).rowcount:
+        with suppress(findings.JournalUnreachable):
+            database.check(Nodes(here.stores), pace=pace)
 
 
 def _require_other_evidence(

@@ -17,11 +17,13 @@ from storage_nodes.cluster import holds
 from storage_nodes.journal import queries
 from storage_nodes.journal.checking import comparison, database, pages, scratch
 from storage_nodes.models import Drive
+from tests.support.diverged import Diverged
 from tests.support.journals import copy_changes
 from tests.support.namespace import acting
 from tests.support.older_pages import lost_writes, silently
 from tests.support.rebuilding import take_snapshot
 from workers.handlers.integrity.scrub_metadata import scrub
+from workers.handlers.journaling import snapshots
 
 
 @pytest.fixture(autouse=True)
@@ -99,11 +101,24 @@ def test_a_delete_that_damage_made_miss_is_repeated_after_the_repair(source, ver
     source.do(space, "put", "written later", b"data")
     copy_changes()
     assert source.rebuild().rows["missed_delete"] == 2
+    assert Diverged(source).versions() == [("written later", 4)]
 
     assert len(scrub().repairs) == 1
 
     assert statements.rows("SELECT key FROM version") == [("written later",)]
     assert statements.rows("SELECT FROM missed_delete") == scrub().repairs == []
+
+
+def test_a_snapshot_clears_the_missed_deletes_that_a_paused_check_has_left(source, monkeypatch):
+    monkeypatch.setattr(snapshots, "MAX_OVERDUE_DELETES", 0)
+    source.do(source.bucket(""), "delete", "absent")
+    copy_changes()
+    take_snapshot()
+    assert statements.rows("UPDATE missed_delete SET created = '2020-01-01' RETURNING 1")
+
+    take_snapshot()
+
+    assert statements.rows("SELECT FROM missed_delete") == []
 
 
 def repeat_deletes():
