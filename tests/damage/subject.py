@@ -31,6 +31,11 @@ _WAITING = """
 SELECT family, state, last_error FROM job
  WHERE key = '' AND family = ANY (%s) OR family = 'journal' AND key = 'snapshot'
 """
+# A job that gives way to another would wait for a minute.
+_HURRY = """
+UPDATE job SET run_at = now() + interval '1 s'
+ WHERE key = '' AND family = ANY (%s) AND state = 'ready' AND run_at > now() + interval '1 s'
+"""
 _AGE_SNAPSHOT = "UPDATE journal_state SET snapshot_at = now() - interval '2 days'"
 
 
@@ -149,11 +154,15 @@ class Subject:
         with suppress(*(() if must_finish else (psycopg.Error, AssertionError, OSError))):
             self.store.sql(_OWE, list(names))
             wait_for(
-                lambda: not self.store.sql(_WAITING, list(names)),
+                lambda: self._have_finished(list(names)),
                 "the maintenance",
                 within_s=240 if must_finish else 15,
                 tail=lambda: str(self.store.sql(_WAITING, list(names))),
             )
+
+    def _have_finished(self, names):
+        self.store.sql(_HURRY, names)
+        return not self.store.sql(_WAITING, names)
 
     def _evict(self):
         """The death of a backend empties PostgreSQL's buffers, without the checks of a start."""
