@@ -15,38 +15,58 @@ CREATE OR REPLACE FUNCTION missed_delete_means(
     SELECT CASE WHEN is_null THEN named IS NULL ELSE id = named END AND -rank < seq AND last_modified <= created
 $$;
 
--- Repeat these deletes and forget them. Returns how many versions that removed. A locked version stays, and a delete
--- waits while its bucket takes no writes.
+-- Repeat a delete and forget it. Returns whether that removed a version. A locked version stays, and a delete waits
+-- while its bucket takes no writes. The caller keeps other writers away from the key.
+CREATE OR REPLACE FUNCTION repeat_missed_delete(missed missed_delete) RETURNS boolean LANGUAGE plpgsql AS $$
+DECLARE
+    hidden version;
+    result commit_outcome;
+BEGIN
+    SELECT * INTO hidden FROM version v
+    WHERE same(v.bucket_id, missed.bucket_id) AND same(v.key, missed.key)
+      AND missed_delete_means(missed.version_id, missed.seq, missed.created, v.id, v.is_null, v.rank, v.last_modified)
+      AND (v.lock_hold OR retention_holds(v.lock_until)) IS NOT TRUE;
+    IF FOUND AND NOT (check_decision(jsonb_build_object('bucket', missed.bucket_id))).holds THEN
+        RETURN false;
+    END IF;
+    DELETE FROM missed_delete WHERE id = missed.id;
+    IF NOT FOUND OR hidden.id IS NULL THEN
+        RETURN false;
+    END IF;
+    result := remove_version(hidden, now());
+    INSERT INTO usage_delta VALUES (missed.bucket_id, result.bytes, result.objects, result.versions);
+    RETURN true;
+END
+$$;
+
+-- For a running store. Returns how many versions it removed.
 CREATE OR REPLACE FUNCTION repeat_missed_deletes(ids uuid[]) RETURNS integer LANGUAGE plpgsql AS $$
 DECLARE
     missed missed_delete;
-    decision jsonb;
-    hidden version;
-    result commit_outcome;
     removed integer := 0;
 BEGIN
     FOR missed IN SELECT * FROM missed_delete WHERE id = ANY (ids) LOOP
         CONTINUE WHEN NOT pg_try_advisory_xact_lock(lock_key(missed.bucket_id, missed.key));
-        decision := jsonb_build_object('bucket', missed.bucket_id);
-        CONTINUE WHEN NOT (hold_buckets(jsonb_build_array(decision), false, false))[1];
-        SELECT * INTO hidden FROM version v
-        WHERE same(v.bucket_id, missed.bucket_id) AND same(v.key, missed.key)
-          AND missed_delete_means(missed.version_id, missed.seq, missed.created, v.id, v.is_null, v.rank, v.last_modified)
-          AND (v.lock_hold OR retention_holds(v.lock_until)) IS NOT TRUE;
-        CONTINUE WHEN FOUND AND NOT (check_decision(decision)).holds;
-        DELETE FROM missed_delete WHERE id = missed.id;
-        CONTINUE WHEN NOT FOUND OR hidden.id IS NULL;
-        result := remove_version(hidden, now());
-        INSERT INTO usage_delta VALUES (missed.bucket_id, result.bytes, result.objects, result.versions);
-        removed := removed + 1;
+        CONTINUE WHEN NOT (hold_buckets(jsonb_build_array(jsonb_build_object('bucket', missed.bucket_id)), false, false))[1];
+        removed := removed + repeat_missed_delete(missed)::integer;
     END LOOP;
     RETURN removed;
 END
 $$;
 
--- For a recovery, so that it serves no deleted version. Each delete takes a lock, so the next check does the excess.
-CREATE OR REPLACE FUNCTION repeat_recovered_deletes() RETURNS integer LANGUAGE sql AS $$
-    SELECT repeat_missed_deletes(ARRAY(
-        SELECT m.id FROM missed_delete m JOIN version v ON same(v.bucket_id, m.bucket_id) AND same(v.key, m.key)
-        WHERE missed_delete_means(m.version_id, m.seq, m.created, v.id, v.is_null, v.rank, v.last_modified) LIMIT 2000))
+-- For a recovery, so that it serves no deleted version. A lock for each key could overflow PostgreSQL's lock table.
+CREATE OR REPLACE FUNCTION repeat_recovered_deletes() RETURNS integer LANGUAGE plpgsql AS $$
+DECLARE
+    missed missed_delete;
+    removed integer := 0;
+BEGIN
+    FOR missed IN
+        SELECT m.* FROM missed_delete m JOIN version v ON same(v.bucket_id, m.bucket_id) AND same(v.key, m.key)
+        WHERE missed_delete_means(m.version_id, m.seq, m.created, v.id, v.is_null, v.rank, v.last_modified)
+    LOOP
+        LOCK TABLE version IN SHARE ROW EXCLUSIVE MODE;
+        removed := removed + repeat_missed_delete(missed)::integer;
+    END LOOP;
+    RETURN removed;
+END
 $$;

@@ -12,19 +12,13 @@ from objstore_core.django_helpers import statements
 
 # SQL over `version`.
 HAS_SOURCE = "tiering ? 'source'"
-_INSTALL = f"""
-SET LOCAL statement_timeout = 0;
-CREATE INDEX IF NOT EXISTS version_source ON version ((tiering ->> 'source')) WHERE {HAS_SOURCE};
-CREATE OR REPLACE TRIGGER release_source AFTER DELETE OR UPDATE OF tiering ON version
-    FOR EACH ROW WHEN (OLD.{HAS_SOURCE}) EXECUTE FUNCTION release_source()
-"""
 
 
 @transaction.atomic
 def install() -> None:
-    """A rebuilt database needs this again."""
-    if not statements.one("SELECT true FROM pg_trigger WHERE tgname = 'release_source'"):
-        statements.changed(_INSTALL)
+    """Does nothing if the trigger exists."""
+    statements.changed("SET LOCAL statement_timeout = 0")
+    statements.one("SELECT install_release_source()")
 
 
 def is_any_needed() -> bool:

@@ -161,6 +161,7 @@ def run(
         notes = new_history.begin_history(connection, directories, plan.cause, left_ahead=others)
         if journal is not None:
             divergence.remember_merge(connection)
+        connection.execute("SELECT repeat_recovered_deletes()")  # a closed bucket would take none
         if plan.cause == AUTOMATIC and stage:
             result.closed = closing.close(connection, stage.conflicts, stage.disputed_rights)
         connection.execute(_EXPIRE_CURSORS)
@@ -173,7 +174,6 @@ def run(
             may_pause=plan.cause == RESTORE or plan.goes_back,
         )
         result.outcome.notes += notes
-        connection.execute("SELECT repeat_recovered_deletes()")
     return result
 
 

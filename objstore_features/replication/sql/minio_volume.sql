@@ -13,3 +13,14 @@ BEGIN
     RETURN NULL;
 END
 $$;
+
+-- Only a store on MinIO's volume gets the trigger and its index.
+CREATE OR REPLACE FUNCTION install_release_source() RETURNS void LANGUAGE plpgsql AS $$
+BEGIN
+    IF NOT EXISTS (SELECT FROM pg_trigger WHERE tgname = 'release_source') THEN
+        CREATE INDEX IF NOT EXISTS version_source ON version ((tiering ->> 'source')) WHERE tiering ? 'source';
+        CREATE OR REPLACE TRIGGER release_source AFTER DELETE OR UPDATE OF tiering ON version
+            FOR EACH ROW WHEN (OLD.tiering ? 'source') EXECUTE FUNCTION release_source();
+    END IF;
+END
+$$;

@@ -130,6 +130,7 @@ def begin_history(
     connection.execute("SELECT namespace_recovered()")
     connection.execute("SELECT audit_recovered(%s)", [cause])
     connection.execute("SELECT mfa_recovered()")
+    connection.execute("SELECT install_release_source() FROM minio_volume")
     [(in_doubt,)] = connection.execute(_IN_DOUBT)
     if not in_doubt:
         return []
