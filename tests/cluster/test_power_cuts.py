@@ -16,6 +16,7 @@ import pytest
 from tests.support import power, power_cuts
 from tests.support.power import FileSystem
 from tests.support.power_cuts import PowerCuts
+from tests.support.repository import REPOSITORY
 
 pytestmark = [pytest.mark.cluster, pytest.mark.timeout(1500)]
 
@@ -23,6 +24,15 @@ WITHIN_S = 2.0
 # Every object lost is asked for more than once: few are enough.
 CARELESS_CUTS = 20
 CARELESS_WITHIN_S = 0.2
+AS_ON_A_HARD_DISK = """
+from storage_nodes.stores import zero_fill
+
+def zeros(original=zero_fill._zeros):
+    open(__file__ + ".padded", "w").close()
+    return original()
+
+zero_fill.SLOW_IN_A_ROW, zero_fill._zeros = 0, zeros
+"""
 
 
 @pytest.fixture
@@ -40,6 +50,16 @@ def test_nothing_acknowledged_is_lost_when_the_power_is_cut(any_disk, tmp_path):
 @pytest.mark.extended
 def test_nothing_is_lost_in_five_cuts_on_each_file_system(disk, tmp_path):
     check_cuts(PowerCuts(disk, tmp_path / "ledger", seed=3), cuts=5)
+
+
+@pytest.mark.extended
+def test_nothing_is_lost_while_packs_are_written_as_on_a_hard_disk(any_disk, tmp_path):
+    (tmp_path / "sitecustomize.py").write_text(AS_ON_A_HARD_DISK)
+    settings = {**power_cuts.SETTINGS, "PYTHONPATH": f"{tmp_path}:{REPOSITORY}"}
+
+    check_cuts(PowerCuts(any_disk, tmp_path / "ledger", seed=4, settings=settings), cuts=5)
+
+    assert (tmp_path / "sitecustomize.py.padded").exists()
 
 
 def check_cuts(life, *, cuts):
