@@ -18,7 +18,7 @@ from objects.services.multipart_uploads import multipart
 from objects.services.multipart_uploads.assembly import MAX_OBJECT_BYTES
 from objects.store import Store
 from objects.values import wire
-from objects.values.draft import Draft, Written
+from objects.values.draft import UNCONDITIONAL, Conditions, Draft, Written
 from objstore_core.base.db.pools import MISC
 from objstore_core.base.errors import InvalidArgument, InvalidPart, NoSuchUpload
 from objstore_core.base.io.streams import Body
@@ -154,7 +154,9 @@ async def prepare_part(
     return upload, store_whole_part
 
 
-async def complete(store: Store, who: Requester, upload_id: str) -> Written:
+async def complete(
+    store: Store, who: Requester, upload_id: str, conditions: Conditions = UNCONDITIONAL
+) -> Written:
     """Create the object once every part is there. Safe to repeat."""
     upload = await progress(store, who, upload_id)
     if missing := upload.missing_parts:
@@ -170,6 +172,7 @@ async def complete(store: Store, who: Requester, upload_id: str) -> Written:
         upload.key,
         upload.s3_upload_id,
         upload.uploaded,
+        conditions=conditions,
         size=upload.total_size,
     )
 

@@ -12,7 +12,7 @@ from objects.services.multipart_uploads import concurrent_upload
 from objects.store import Store
 from objects.values import encryption_headers as sse
 from objects.values import lock_state as lock
-from objects.values.draft import Draft
+from objects.values.draft import Conditions, Draft
 from objects.values.validation import content_md5
 from objstore_api.rest import transfers
 from objstore_api.rest.fields import HeaderValue, Key, url_lifetime
@@ -165,7 +165,11 @@ class UploadResumeView(DataView):
 class UploadCompleteView(DataView):
     @extend_schema(summary="Complete an upload", request=None, responses=CompletedUploadSerializer)
     def post(self, request: Request, upload_id: str) -> Response:
-        """Create the object from its parts. Safe to repeat."""
+        """Create the object from its parts, under any If-Match or If-None-Match. Safe to repeat."""
         self.body(Shape)
-        written = call(concurrent_upload.complete, self.requester, upload_id)
+        sent = transfers.headers_of(request)
+        conditions = Conditions(
+            if_match=sent.get("if-match"), if_none_match=sent.get("if-none-match")
+        )
+        written = call(concurrent_upload.complete, self.requester, upload_id, conditions)
         return Response(CompletedUploadSerializer(written).data)

@@ -118,3 +118,18 @@ def test_the_largest_upload_gets_chunks_that_fit_and_can_be_aborted(api, bucket)
     assert (upload["total_parts"], len(upload["parts"])) == (10_000, 1000)
     api.delete(f"uploads/{upload['upload_id']}", expect=204)
     api.get(f"uploads/{upload['upload_id']}", expect=404)
+
+
+def test_a_conditional_completion_keeps_an_object_that_arrived_meanwhile(api, bucket):
+    started = api.post("uploads", {"bucket": bucket, "key": "a", "total_size": 3}).json()
+    path, vacant = f"uploads/{started['upload_id']}", {"If-None-Match": "*"}
+    api.put(f"{path}/parts/1", b"abc", expect=204)
+    api.put(f"buckets/{bucket}/objects/a", b"arrived")
+
+    api.post(f"{path}/complete", headers=vacant, expect=412)
+    assert contents(api, bucket) == {"a": "arrived"}
+
+    api.delete(f"buckets/{bucket}/objects/a")
+    for _ in range(2):
+        api.post(f"{path}/complete", headers=vacant, expect=200)
+    assert contents(api, bucket) == {"a": "abc"}

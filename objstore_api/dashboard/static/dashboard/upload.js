@@ -41,8 +41,9 @@ export class Upload {
   async run() {
     const { file, key, target: { bucket } } = this;
     const type = file.type || "application/octet-stream";
+    const condition = this.replace ? {} : { "If-None-Match": "*" };
     if (file.size <= SINGLE_REQUEST_BYTES) {
-      const headers = { "Content-Type": type, ...(this.replace ? {} : { "If-None-Match": "*" }) };
+      const headers = { "Content-Type": type, ...condition };
       await this.#send("PUT", `buckets/${bucket}/objects/${encodeURIComponent(key)}`, file, headers);
       return;
     }
@@ -51,7 +52,7 @@ export class Upload {
     this.#session ??= await this.#send("POST", "uploads", JSON.stringify(wanted));
     try {
       await this.#sendParts();
-      await this.#send("POST", `uploads/${this.#session.upload_id}/complete`);
+      await this.#send("POST", `uploads/${this.#session.upload_id}/complete`, null, condition);
     } catch (error) {
       if (this.cancelled || error.status === 404) this.discard();
       throw error;
