@@ -55,6 +55,9 @@ class OtherCells(Protocol):
     ) -> tuple[str, str | None]:
         """One item of a batch: its status, and the id of the version that it made."""
 
+    async def next_seq(self, store: Store, cell: str) -> int | None:
+        """The next value of the cell's `version_seq`, or None if its release cannot tell."""
+
     async def delete_listed(
         self, store: Store, who: Requester, cell: str, bucket: str, key: str
     ) -> None:

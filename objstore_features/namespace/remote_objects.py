@@ -34,6 +34,7 @@ from objstore_core.base.db.pools import MISC
 from objstore_core.base.errors import (
     CellUnavailable,
     OperationAborted,
+    OperationNotImplemented,
     ServiceUnavailable,
     StoreError,
 )
@@ -108,6 +109,13 @@ async def run_item(
     return status, version_id
 
 
+async def next_seq(store: Store, cell: str) -> int | None:
+    try:
+        return int(await calls.acall(await _membership(store), cell, next_version_seq.__name__))
+    except OperationNotImplemented:
+        return None
+
+
 async def delete_listed(store: Store, who: Requester, cell: str, bucket: str, key: str) -> None:
     arguments: Json = {"who": _export(who), "bucket": bucket, "key": key}
     await calls.acall(await _membership(store), cell, delete_path.__name__, **arguments)
@@ -172,6 +180,11 @@ async def run_batch_item(store: Store, _: Body, who: Json, item: Json, dry_run: 
     if result.error is not None:
         raise result.error
     return [result.status, result.new_version_id]
+
+
+@operation
+async def next_version_seq(store: Store, _: Body) -> int:
+    return int((await store.lanes.fetch(MISC, "SELECT nextval('version_seq')"))[0][0])
 
 
 @operation

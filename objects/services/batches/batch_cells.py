@@ -29,10 +29,16 @@ async def run(
     if item.operation == "move" and source_cell != cell:
         raise move_refusal()
     if cell is not None:
-        sent = asdict(item) | {"before_seq": None}  # each cell has its own sequence
+        sent = asdict(item) | {"before_seq": (item.cell_seqs or {}).get(cell)}
         return await other_cells.connect().run_item(store, who, cell, sent, dry_run)
     assert source_cell is not None
     return await _copy_from(store, who, item, source_cell, dry_run)
+
+
+async def cell_seqs(store: Store, bucket: str) -> dict[str, int | None]:
+    """`Item.cell_seqs` for a job that copies to this bucket from now on."""
+    homes = await other_cells.homes_elsewhere(store, [bucket])
+    return {cell: await other_cells.connect().next_seq(store, cell) for cell in homes.values()}
 
 
 def move_refusal() -> InvalidRequest:
@@ -67,7 +73,7 @@ async def _copy_from(
     )
     copies.require_target(target, who, key, named, draft, None)
     draft.conditions = await overwrites.pin(
-        store, bucket, key, draft.conditions, item.dest_unmodified_since
+        store, bucket, key, draft.conditions, item.dest_unmodified_since, item.before_seq
     )
     await table_guard.require_unused(store, target.bucket, key)
     if dry_run:

@@ -13,7 +13,7 @@ from buckets.models import Bucket
 from objects import blocking
 from objects.access.authorization import look_up
 from objects.access.requester import Requester
-from objects.services.batches import batch, batch_prefix, emptying
+from objects.services.batches import batch, batch_cells, batch_prefix, emptying
 from objects.services.batches.batch_prefix import PrefixOperation
 from objects.values.client import ClientInfo
 from objstore_core.base import clock, request_context
@@ -105,6 +105,9 @@ def _enqueue(who: Requester, work: PrefixOperation, concurrency: int) -> JobStat
         for one in fields(work)
         if one.name in _WORK_FIELDS or getattr(work, one.name) != one.default
     }
+    cell_seqs = None
+    if work.dest_bucket and work.dest_unmodified_since:
+        cell_seqs = blocking.call(batch_cells.cell_seqs, work.dest_bucket)
     with transaction.atomic():
         detail = {
             "credential": who.credential,
@@ -115,6 +118,7 @@ def _enqueue(who: Requester, work: PrefixOperation, concurrency: int) -> JobStat
             "concurrency": concurrency,
             "started_at": clock.now().isoformat(),
             "before_seq": statements.rows("SELECT nextval('version_seq')")[0][0],
+            "cell_seqs": cell_seqs,
         }
         enqueue(BATCH, subject, detail=detail)
         owner = Bucket.objects.filter(name=work.bucket).values_list("tenant", flat=True).first()

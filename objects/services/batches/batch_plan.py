@@ -63,6 +63,8 @@ class Item:
     dest_unmodified_since: datetime | None = None
     # The value of this cell's `version_seq` when the item's job was requested.
     before_seq: int | None = None
+    # The same for the destination's cell, by that cell's name, if it is another one.
+    cell_seqs: dict[str, int | None] | None = None
 
     @property
     def dest_conditions(self) -> Conditions:

@@ -2,7 +2,7 @@
 
 from __future__ import annotations
 
-from dataclasses import dataclass
+from dataclasses import dataclass, replace
 from datetime import datetime
 from functools import partial
 from uuid import UUID
@@ -121,6 +121,7 @@ async def run_page(
     limit: int = batch.MAX_ITEMS,
     concurrency: int = batch.DEFAULT_CONCURRENCY,
     before_seq: int | None = None,
+    cell_seqs: dict[str, int | None] | None = None,
 ) -> Page:
     """Process the next `limit` keys, except those written since `before_seq` of `version_seq`."""
     bucket = await check(store, who, work)
@@ -137,7 +138,7 @@ async def run_page(
             continue
         match difference:
             case []:
-                items.append(work.item(key, newest, before_seq))
+                items.append(replace(work.item(key, newest, before_seq), cell_seqs=cell_seqs))
             case [_, _, "delete"]:
                 items.append(Item("delete", work.bucket, key, if_version=newest, is_undo=True))
             case [old, is_null, "restore"]:

@@ -1,15 +1,21 @@
 """Batches of items, and jobs over a prefix."""
 
 import asyncio
+from contextvars import ContextVar
 from types import SimpleNamespace
+from unittest.mock import AsyncMock
 
+import orjson
 import pytest
 
 from buckets import control
 from objects.metadata.commits import Commits
 from objects.models import Version
+from objects.services import other_cells
 from objstore_core.jobs.models import Job
 from objstore_core.tenants.models import ApiToken
+from objstore_features.namespace import remote_objects
+from objstore_features.namespace.transport import calls
 from tests.support.in_process.objects import allow, contents, put
 from workers.handlers.versions import batch as worker
 from workers.runtime.runner import run_job
@@ -176,3 +182,43 @@ def test_cancelling_or_revoking_stops_a_job(api, bucket):
 def test_a_read_only_token_cannot_queue_a_job(api, bucket):
     work = {"operation": "delete", "bucket": bucket, "prefix": ""}
     api.new_token(scopes=["read"]).post("batch", work, expect=403)
+
+
+def test_a_guarded_copy_to_another_cell_keeps_what_arrived_since(site, api, bucket, monkeypatch):
+    """One store plays both cells."""
+    there, here = f"{bucket}-west", ContextVar("cell", default="east")
+    api.put(f"buckets/{there}", {})
+    homes = {bucket: "east", there: "west"}
+
+    async def homes_elsewhere(store, names):
+        return {name: homes[name] for name in names if homes[name] != here.get()}
+
+    async def acall(_, cell, name, timeout_s=None, **arguments):
+        async def serve():
+            here.set(cell)
+            sent = orjson.loads(orjson.dumps(arguments))
+            return orjson.dumps(await calls.OPERATIONS[name](site.store, None, **sent))
+
+        return orjson.loads(await asyncio.create_task(serve()))
+
+    monkeypatch.setattr(other_cells, "homes_elsewhere", homes_elsewhere)
+    monkeypatch.setattr(calls, "acall", acall)
+    monkeypatch.setattr(
+        calls,
+        "request",
+        lambda _, name, sent: calls.OPERATIONS[name](
+            site.store, None, **orjson.loads(orjson.dumps(sent))
+        ),
+    )
+    monkeypatch.setattr(remote_objects, "pool_of", lambda *_: None)
+    for name in ("_membership", "_require_home"):
+        monkeypatch.setattr(remote_objects, name, AsyncMock())
+    for key in ("a/1", "a/2"):
+        put(api, bucket, key, "copied")
+    put(api, there, "a/1", "old")
+    job = start(api, "copy", bucket, "a/", dest_bucket=there, dest_unmodified_since="2999-01-01")
+    put(api, there, "a/2", "arrived")
+
+    run_job(job)
+
+    assert contents(api, there) == {"a/1": "copied", "a/2": "arrived"}

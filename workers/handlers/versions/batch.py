@@ -59,6 +59,7 @@ def _run_prefix(cursor: dict[str, Any], context: Context) -> Iterator[Step]:
                 after=tally.after,
                 limit=PAGE_KEYS,
                 concurrency=detail["concurrency"],
+                cell_seqs=detail.get("cell_seqs"),
                 before_seq=detail["before_seq"],
             )
         _count(tally, page.results)
