@@ -120,6 +120,12 @@ async def _prepare(warehouse: Warehouse, kind: Kind, wanted: Commit) -> tuple[Lo
     if kind == "table" and any(one.get("type") == "assert-create" for one in requirements):
         return await _create_staged(warehouse, wanted), []
     entry = _writable(warehouse, kind, name)
+    expires = any(one.get("action") == "remove-snapshots" for one in updates)
+    if expires and warehouse.state.is_in_conflict(entry):
+        raise InvalidRequest(
+            f"Expiring snapshots of {dotted(name)} would delete files of its conflict copy. Drop"
+            " one of the two first."
+        )
     files = warehouse.files(entry)
     base = await files.read_metadata(entry.metadata)
     location = names.uri(warehouse.bucket.name, entry.metadata)

@@ -149,6 +149,14 @@ class State(msgspec.Struct, dict=True):
                 taken.update(entry.prefixes)
         return found
 
+    def is_in_conflict(self, entry: Entry) -> bool:
+        """Whether it has or is a conflict copy, and the two share their files."""
+        return any(self._users[prefix] > 1 for prefix in entry.prefixes)
+
+    @cached_property
+    def _users(self) -> Counter[str]:
+        return Counter(prefix for entry in self.entries for prefix in set(entry.prefixes))
+
     @cached_property
     def _by_age(self) -> list[Entry]:
         return sorted(self.entries, key=lambda one: (one.time_ms, one.writer, one.name))

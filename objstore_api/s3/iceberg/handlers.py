@@ -176,7 +176,12 @@ def _pointer(loaded: Loaded) -> Json:
     """A staged table has no metadata file."""
     key, bucket = loaded.entry.metadata, loaded.warehouse.bucket.name
     located = {"metadata-location": names.uri(bucket, key)} if key else {}
-    return located | {"metadata": loaded.metadata}
+    metadata = loaded.metadata
+    if loaded.entry.kind == "table" and loaded.warehouse.state.is_in_conflict(loaded.entry):
+        # Engines remove orphan files without a commit that the catalog could refuse.
+        properties = (metadata.get("properties") or {}) | {"gc.enabled": "false"}
+        metadata = metadata | {"properties": properties}
+    return located | {"metadata": metadata}
 
 
 def _result(request: Request, loaded: Loaded) -> Json:

@@ -6,6 +6,7 @@ import pytest
 from pyiceberg.exceptions import ForbiddenError, NoSuchTableError
 
 from objstore_features.iceberg import staging, vending
+from objstore_features.iceberg.state import State
 from tests.support.iceberg import SCHEMA, connect, rows
 from tests.support.iceberg_updates import TABLES, action, append, creation, key_of, schema
 from tests.support.in_process.aws import Aws, allow, error_of
@@ -183,3 +184,30 @@ def test_a_table_moves_any_number_of_times(create, refresh, rest, s3, bucket, mo
     assert count(refresh(credentials[2]), bucket, f"{folders[0]}/data/") == 1
     rest("DELETE", f"{TABLES}/t", expect=204, purgeRequested="true")
     assert count(s3, bucket, folders[0]) == 0
+
+
+def test_no_files_are_given_up_while_a_conflict_copy_shares_them(
+    catalog, orders, rest, monkeypatch
+):
+    def diverge(state, writer, now_ms, removed, added, real=State.changed):
+        return real(state, writer, now_ms, [], added)
+
+    first = orders.current_snapshot().snapshot_id
+    expiry = {
+        "requirements": [],
+        "updates": [{"action": "remove-snapshots", "snapshot-ids": [first]}],
+    }
+    with monkeypatch.context() as patch:
+        patch.setattr(State, "changed", diverge)
+        orders.append(rows(2))
+    orders.append(rows(3))
+    _, copy = catalog.list_tables("sales")
+
+    assert "conflict copy" in rest("POST", f"{TABLES}/orders", expiry, 400)["error"]["message"]
+    for table in (orders, catalog.load_table(copy)):
+        assert table.properties["gc.enabled"] == "false"
+
+    catalog.drop_table(copy)
+    metadata = rest("POST", f"{TABLES}/orders", expiry)["metadata"]
+    assert len(metadata["snapshots"]) == 2
+    assert "gc.enabled" not in metadata["properties"]
