@@ -137,7 +137,7 @@ def test_settings(existing: str | None, given: Definition, *, actor: str) -> lis
     known_urls = set(cdn.urls)
     _apply(cdn, given, Credentials.open(cdn.id, bytes(cdn.secret)))
     if not known_urls.issuperset(cdn.urls):
-        # Stored credentials go to a new address, which must leave a trace as an update does.
+        # The stored secret signs for a new address, which must leave a trace as an update does.
         audit.record(actor, "cdn.test", existing, urls=cdn.urls)
     return _send_test(cdn)
 
@@ -214,7 +214,13 @@ def _new(name: str, given: Definition) -> Cdn:
 
 def _apply(cdn: Cdn, given: Definition, stored: Credentials) -> None:
     if given.urls is not None:
+        known = set(cdn.urls)
         cdn.urls = list(dict.fromkeys(_checked_url(url, cdn.kind) for url in given.urls))
+        if stored.api_token and not given.api_token and not known.issuperset(cdn.urls):
+            raise InvalidArgument(
+                "Stored secrets are not sent to another server. Enter the API token again.",
+                field="api_token",
+            )
     if given.resource_id is not None:
         cdn.resource_id = given.resource_id.strip()
     if given.purge_by_tag is not None:

@@ -5,7 +5,7 @@ from __future__ import annotations
 import json
 import re
 import secrets
-from collections.abc import Iterator, Mapping
+from collections.abc import Collection, Iterator, Mapping
 from contextlib import AbstractContextManager
 from dataclasses import asdict, replace
 from importlib import import_module
@@ -56,6 +56,8 @@ SELECT 1 FROM audit_trail t WHERE document ->> 'event_target' = %s
 _BROKERS = "objstore_features.events.brokers"
 # These decide who gets a target's credentials.
 _PEER_FIELDS = ("url", "ca_cert", "tls_skip_verify")
+# The secrets that a server receives. The others only sign.
+SENT_SECRETS = ("token", "password")
 _REDIS_SCHEMES = ("redis", "rediss", "unix")
 _SCHEMES = {
     "webhook": ("http", "https"),
@@ -72,23 +74,26 @@ def add(
     tenant: str | None = None,
     format: str | None = None,
     update: bool = False,
+    may_drop_token: bool = False,
     actor: str,
 ) -> tuple[EventTarget, str]:
     """Register a target, or with `update` redefine one and keep its queue. Sends nothing.
 
-    Also returns a webhook's signing secret, which is generated unless it is given.
+    Also returns a webhook's signing secret, which is generated unless it is given. A webhook
+    that moves to another server needs its token again, or with `may_drop_token` loses it.
     """
     check(name, kind, destination)
     target = find(name) if update else EventTarget(name=name)
-    was_webhook = target.kind == "webhook"
+    if update and kind == target.kind == "webhook" and not destination.token:
+        _require_secrets(target, destination, ["token"] if may_drop_token else [])
+        if not _is_redirected(target, destination):
+            destination = replace(destination, token=_destination(target).token)
     target.kind, target.address = kind, _checked_host(kind, destination)
     if format is not None and format not in EventTarget.Format.values:
         raise InvalidArgument(f"The format is one of {', '.join(EventTarget.Format.values)}.")
     target.format = format or target.format
     if tenant:
         target.tenant = accounts.find_tenant(tenant)
-    if kind == "webhook" and was_webhook and not destination.token:
-        destination = replace(destination, token=_destination(target).token)
     if kind == "webhook" and not destination.secret:
         kept = _destination(target).secret if update else ""
         destination = replace(destination, secret=kept or secrets.token_urlsafe(32))
@@ -119,6 +124,7 @@ def change(
     """
     target = EventTarget.objects.select_for_update(no_key=True).get(pk=find(name).pk)
     destination = replace(_destination(target), **changes)
+    _require_secrets(target, destination, changes)
     target.address = _checked_host(target.kind, destination)
     target.format = format or target.format
     if tenant is not None:
@@ -238,9 +244,28 @@ def test_settings(existing: str | None, kind: str, *, actor: str, **given: Any) 
     kind, destination = target.kind if target else kind, replace(stored, **given)
     address = _checked_host(kind, destination)
     if target and any(getattr(destination, name) != getattr(stored, name) for name in _PEER_FIELDS):
-        # Stored credentials go to a new address, which must leave a trace as an update does.
+        _require_secrets(target, destination, given)
+        # Stored keys sign for a new peer, which must leave a trace as an update does.
         audit.record(actor, "event_target.test", target.name, address=address)
     _send_test(_sender(f"event target at {address}", kind, destination))
+
+
+def _is_redirected(target: EventTarget, new: Destination) -> bool:
+    """Whether `new` has another scheme, or a server that the target does not have."""
+    servers = set(_checked_host(target.kind, new).split(","))
+    schemes = {one.url.partition("://")[0] for one in (_destination(target), new)}
+    return len(schemes) > 1 or not servers.issubset(target.address.split(","))
+
+
+def _require_secrets(target: EventTarget, new: Destination, given: Collection[str]) -> None:
+    stored = _destination(target)
+    for name in SENT_SECRETS:
+        if getattr(stored, name) and name not in given and _is_redirected(target, new):
+            raise InvalidArgument(
+                f"Stored secrets are not sent to another server. Enter the {name} again, or"
+                " remove it.",
+                field=name,
+            )
 
 
 def _sender(name: str, kind: str, destination: Destination) -> AbstractContextManager[Send]:

@@ -51,6 +51,10 @@ def write(actor: Actor, section: Section, given: Values) -> None:
     # Only the difference is written, so options for which MinIO has no key stay.
     before, after = (_options(section, one, stored) for one in (current, current | given))
     if changes := {name: value for name, value in after.items() if value != before[name]}:
+        # A new server gets only the secrets that come with its address.
+        for name in targets.SENT_SECRETS:
+            if after.get(name) and after[name] in given.values():
+                changes[name] = after[name]
         targets.change(target.name, actor=actor.name, **changes)
 
 

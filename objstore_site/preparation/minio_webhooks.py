@@ -24,6 +24,7 @@ def register(tenant: str, actor: str) -> None:
                 tenant=None if exists else tenant,
                 format="minio",
                 update=exists,
+                may_drop_token=True,
                 actor=actor,
             )
         except StoreError as error:

@@ -42,6 +42,8 @@ class EventTarget(Resource):
             message = f"The target is a {current['kind']} target. Give the new one another name."
             raise InvalidArgument(message, field="kind")
         else:
+            # A new server gets only the secrets that come with its address.
+            changes |= {one: self.wanted[one] for one in targets.SENT_SECRETS if one in self.wanted}
             self.context.api.call("PATCH", "event-targets/*", self.name, body=changes)
 
     def defaults(self) -> Json:

@@ -321,3 +321,11 @@ def test_a_large_object_without_a_segment_is_refused(provider, api, s3, bucket, 
     assert fill("/k").status == 409
     s3.delete_object(Bucket=bucket, Key="big/1")
     assert fill("/k").status == 403  # a visitor who may not list is not told that it is missing
+
+
+@pytest.mark.parametrize("provider", ["fastly"], indirect=True)
+def test_another_server_gets_no_stored_token(provider, operator):
+    moved = {"urls": [f"{provider.front.url}/other"]}
+    operator.patch("cdns/cdn", {"urls": [provider.front.url]}, expect=200)
+    assert "token again" in operator.patch("cdns/cdn", moved, expect=400).text
+    operator.patch("cdns/cdn", moved | {"api_token": providers.TOKEN}, expect=200)

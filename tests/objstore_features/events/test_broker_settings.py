@@ -9,6 +9,7 @@ import yaml
 from django.core.management.base import CommandError
 
 from buckets.configuration.notifications import NotificationRule
+from objstore_core.base.errors import InvalidArgument
 from objstore_core.django_helpers.sealed_columns import sealed_column
 from objstore_core.tenants.keyring import keyring
 from objstore_features.events import targets
@@ -205,3 +206,31 @@ from objstore_features.events.brokers import batches, validation
 assert not {"confluent_kafka", "nats", "paho"} & sys.modules.keys()
 """
     subprocess.run([sys.executable, "-c", code], cwd=REPOSITORY, check=True)
+
+
+@pytest.mark.parametrize(("kind", "secret"), [("webhook", "token"), ("mqtt", "password")])
+def test_another_server_gets_no_stored_secret(operator, tmp_path, kind, secret):
+    add(operator, kind, **{secret: "hunter2"}, **({"username": "u"} if kind == "mqtt" else {}))
+    before, moved = stored(), {"url": VALID[kind]["url"].replace("broker.test", "127.0.0.1:1")}
+
+    assert f"{secret} again" in operator.patch("event-targets/one", moved, expect=400).text
+    with pytest.raises(InvalidArgument, match=f"{secret} again"):
+        targets.test_settings("one", kind, actor="test", **moved)
+    assert stored() == before
+
+    declared = {"event_targets": {"one": moved | {secret: "hunter2"}}}
+    (file := tmp_path / "moved.yaml").write_text(json.dumps(declared))
+    run("apply", str(file))
+    assert stored() == before | moved
+
+
+def test_a_redefined_webhook_keeps_its_token_only_on_the_same_server(operator):
+    add(operator, "webhook", token="hunter2")
+    update = ("events", "add", "one", "--update", "--url")
+    run(*update, "http://broker.test/other")
+    assert stored()["token"] == "hunter2"
+
+    with pytest.raises(CommandError, match="token again"):
+        run(*update, "http://other.test")
+    run(*update, "http://other.test", "--token=")
+    assert "token" not in stored()

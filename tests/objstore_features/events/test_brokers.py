@@ -26,6 +26,7 @@ from objstore_features.events import delivery
 from objstore_features.events.brokers import connections
 from objstore_features.events.models import Delivery, EventTarget
 from objstore_features.events.senders import SENDERS, Destination, SendFailed
+from objstore_features.events.targets import SENT_SECRETS
 from tests.support.dripping import dripping
 from tests.support.event_brokers.base import LOGIN, PASSWORD, USER
 from tests.support.event_brokers.relays import relay, serving
@@ -64,12 +65,14 @@ class Target:
     def __init__(self, operator, broker, **limits):
         self.operator, self.broker, self.name = operator, broker, f"t{random_hex(8)}"
         self.options = broker.target(self.name, **limits)
+        self.secrets = {name: self.options[name] for name in self.options.keys() & SENT_SECRETS}
         body = {"name": self.name, "kind": broker.kind, **self.options}
         operator.post("event-targets", body, expect=201)
         self.row = EventTarget.objects.get(name=self.name)
 
     def change(self, **options):
-        self.operator.patch(f"event-targets/{self.name}", options, expect=200)
+        self.operator.patch(f"event-targets/{self.name}", self.secrets | options, expect=200)
+        self.secrets |= {name: options[name] for name in self.secrets.keys() & options}
 
     def queue(self, *labels, padding=0):
         """A label's first letter is its key."""
@@ -98,7 +101,7 @@ class Target:
         # librdkafka retries until the time is up.
         timeout_s = 0.7 if (self.broker.kind, expect) == ("kafka", 400) else 60
         with patch.object(connections, "TIMEOUT_S", timeout_s):
-            return trial(self.operator, expect, existing=self.name, **options)
+            return trial(self.operator, expect, existing=self.name, **self.secrets | options)
 
 
 def trial(operator, expect, **body):

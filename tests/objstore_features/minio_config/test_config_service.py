@@ -4,7 +4,7 @@ import pytest
 from django.db import transaction
 
 from objstore_core.base.config import override
-from objstore_core.base.errors import AccessDenied, StoreError
+from objstore_core.base.errors import AccessDenied, InvalidArgument, StoreError
 from objstore_core.django_helpers.commands import ACTOR
 from objstore_core.tenants import accounts, credentials
 from objstore_core.tenants.callers import load_caller
@@ -42,7 +42,7 @@ def write(actor, line, call=service.put):
     [
         (
             "notify_webhook:a endpoint=http://a.invalid/?b=c auth_token=hidden",
-            "endpoint=http://b.invalid",
+            "endpoint=http://a.invalid/d",
         ),
         (
             "notify_kafka:a brokers=a.invalid:1,b.invalid:2 topic=a tls=on sasl=on sasl_username=u"
@@ -129,3 +129,11 @@ def test_a_key_id_that_another_cell_issued_again_is_not_the_operators(api, actor
     credentials.add_key(accounts.find_user(api.tenant.name), key_id=key_id)
     with pytest.raises(AccessDenied):
         operators.require(Actor.of_caller(load_caller(key_id), {}))
+
+
+def test_another_endpoint_needs_the_token_again(actor):
+    write(actor, "notify_webhook:a endpoint=http://a.invalid auth_token=hidden")
+    with pytest.raises(InvalidArgument, match="token again"):
+        write(actor, "notify_webhook:a endpoint=http://b.invalid")
+    write(actor, "notify_webhook:a endpoint=http://b.invalid auth_token=hidden")
+    assert targets.find("a").address == "b.invalid"

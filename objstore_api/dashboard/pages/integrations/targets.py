@@ -109,7 +109,8 @@ class TargetForm(IntegrationForm):
             self.keep_if_empty("url", "secret")
             self.fields["url"].help_text = (
                 f"It points to {self.saved['address']}, and is hidden because it may hold a"
-                " password. A new URL gets the queued events and any stored credentials."
+                " password. A new server gets the queued events, and needs the token or password"
+                " again."
             )
         for name, noun in _REMOVABLE.items():
             if self.initial.get(f"has_{name}"):

@@ -104,6 +104,7 @@ class Command(NounCommand):
             tenant=options["tenant"],
             format=options["format"],
             update=options["update"],
+            may_drop_token=options["token"] == "",
             actor=ACTOR,
         )
         if options["all_tenants"] and target.tenant_id:
