@@ -16,11 +16,13 @@ ENVELOPE = "objstore.envelope"
 
 def address(request: HttpRequest) -> str | None:
     """The client's address; of IPv6 the network, in which one client has as many as it likes."""
-    # Each proxy adds whom it saw at the end; what stands before may be the client's invention.
-    forwarded = request.META.get("HTTP_X_FORWARDED_FOR", "") if config().console.url else ""
-    found = parse_address(forwarded.rpartition(",")[2]) or parse_address(
-        request.META.get("REMOTE_ADDR", "")
-    )
+    found = parse_address(request.META.get("REMOTE_ADDR", ""))
+    # A proxy with a public address must be in `proxy.trusted`, or anybody could pose as one.
+    may_be_proxy = not (found and found.is_global) or request.META.get(ENVELOPE) is not None
+    if config().console.url and may_be_proxy:
+        # Each proxy adds whom it saw at the end; what stands before may be the client's invention.
+        forwarded = request.META.get("HTTP_X_FORWARDED_FOR", "")
+        found = parse_address(forwarded.rpartition(",")[2]) or found
     if isinstance(found, IPv6Address):
         found = IPv6Address(int(found) >> 64 << 64)
     return str(found) if found else None

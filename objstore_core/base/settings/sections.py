@@ -164,7 +164,7 @@ class Console:
     port: int = setting("9001", "Port the console listens on.", kind=text.port)
     threads: int = setting("4", "Threads that run requests; each uses a database connection. Transferring an object body needs none.", kind=text.positive)
     allowed_hosts: tuple[str, ...] = setting("*", "Allowed values of the Host header.")
-    url: str = setting("", "Public URL of a console behind a proxy, such as `https://console.example.org`. With https, cookies are marked Secure. Unless `proxy.trusted` is set, every peer is then trusted as a proxy.", kind=text.origin)
+    url: str = setting("", "Public URL of a console behind a proxy, such as `https://console.example.org`. With https, cookies are marked Secure. Unless `proxy.trusted` is set, every peer with a private address is then trusted as a proxy.", kind=text.origin)
     login_failures: int = setting("10", "Failed log-ins after which a user name, or an address, is locked out.", kind=text.positive)
     lockout_s: float = setting("900", "How long a lock-out lasts.", kind=text.positive_number)
     require_second_factor: bool = setting("false", "Operators and users of the Django admin must set up two-factor authentication before their log-in can do anything else. Tokens and access keys are not affected.")

@@ -21,6 +21,7 @@ from objstore_site.console import peers
         ("", "", "2001:db8:1:2:3:4:5:6", "2001:db8:1:2::"),
         ("", "", "::ffff:192.0.2.1", "192.0.2.1"),
         ("", "", "", None),
+        ("https://console", "198.51.100.7", "1.2.3.4", "1.2.3.4"),
     ],
 )
 def test_a_proxy_is_believed_where_one_is_configured(
