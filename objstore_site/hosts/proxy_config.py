@@ -3,9 +3,12 @@
 from __future__ import annotations
 
 import re
+import socket
+import ssl
 import sys
 from collections.abc import Iterator, Sequence
 from contextlib import suppress
+from importlib import import_module
 from ipaddress import ip_address
 from pathlib import Path
 from urllib.parse import urlsplit
@@ -63,15 +66,18 @@ def declare(command: NounCommand) -> None:
 
 def _proxy_config(options: Options) -> Answer:
     profiles, swift = _profiles(config()), config().swift
+    backends = tuple(_backend(profile, swift) for profile in profiles)
+    authorities = _path(options["verify_ca"])
+    name = options["verify_name"] or _verified_name(backends, authorities)
     balancer = Balancer(
         address=_listen_address(options["listen"]),
         s3_port=options["listen_s3_port"],
         console_port=options["listen_console_port"],
         swift_port=None if swift.port is None else options["listen_swift_port"],
         certificate=_path(options["certificate"]) if options["certificate"] else "",
-        verify_name=network.normalize(options["verify_name"]) if options["verify_name"] else "",
-        verify_ca=_path(options["verify_ca"]),
-        backends=tuple(_backend(profile, swift) for profile in profiles),
+        verify_name=network.normalize(name) if name else "",
+        verify_ca=authorities,
+        backends=backends,
     )
     if balancer.s3_port == balancer.console_port:
         raise CommandError("S3 and the console need different ports.")
@@ -81,6 +87,32 @@ def _proxy_config(options: Options) -> Answer:
     warnings = [*_unreachable(profiles), *_advice(balancer, config())]
     sys.stderr.writelines(f"Warning: {warning}\n" for warning in warnings)
     return {"config": text, "warnings": warnings} if options["json"] else text
+
+
+def _verified_name(backends: Sequence[Backend], authorities: str) -> str:
+    """A name of this host's certificate under which every HTTPS host passes now, if any."""
+    places = [urlsplit(f"//{one.s3}") for one in backends if one.serves_https]
+    with suppress(OSError, ValueError):
+        for name in _own_names():
+            context = ssl.create_default_context(cafile=authorities)
+            with suppress(ssl.SSLCertVerificationError):
+                for place in places:
+                    with socket.create_connection((place.hostname, place.port or 0), 5) as plain:
+                        context.wrap_socket(plain, server_hostname=name).close()
+                return name
+    return ""
+
+
+def _own_names() -> list[str]:
+    if (file := config().tls.cert_file) is None:
+        return []
+    x509 = import_module("cryptography.x509")
+    return [
+        name.replace("*", "host")
+        for extension in x509.load_pem_x509_certificate(file.read_bytes()).extensions
+        if isinstance(extension.value, x509.SubjectAlternativeName)
+        for name in extension.value.get_values_for_type(x509.DNSName)
+    ]
 
 
 def _profiles(settings: Config) -> list[Profile]:
@@ -164,7 +196,10 @@ def _advice(balancer: Balancer, settings: Config) -> Iterator[str]:
         if not balancer.certificate:
             yield "The hosts serve HTTPS, but the balancer will serve HTTP. Add --certificate."
         if not balancer.verify_name:
-            yield "The balancer will not verify the hosts' certificates. Add --verify-name."
+            yield (
+                "The balancer will not verify the hosts' certificates, because they did not all"
+                " pass under one name. Add --verify-name, and --verify-ca for your own authority."
+            )
 
 
 def _listen_address(text: str) -> str:

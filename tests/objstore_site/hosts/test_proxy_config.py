@@ -67,7 +67,7 @@ class MockHost(ThreadingHTTPServer):
 def printed(tmp_path, monkeypatch):
     """Runs the command in the home of the first of these hosts."""
 
-    def run(profiles, *arguments, trusted=(), swift_port=None):
+    def run(profiles, *arguments, trusted=(), swift_port=None, cert_file=tmp_path):
         own, settings = profiles[0], config()
         settings = replace(
             settings,
@@ -75,7 +75,7 @@ def printed(tmp_path, monkeypatch):
             s3=replace(settings.s3, host=own.s3_host, port=own.s3_port),
             console=replace(settings.console, host=own.console_host, port=own.console_port),
             swift=replace(settings.swift, port=swift_port),
-            tls=replace(settings.tls, cert_file=tmp_path if own.serves_https else None),
+            tls=replace(settings.tls, cert_file=cert_file if own.serves_https else None),
             proxy=replace(settings.proxy, trusted=trusted),
         )
         monkeypatch.setattr(proxy_config, "config", lambda: settings)
@@ -321,3 +321,21 @@ def test_a_cluster_with_its_own_database_takes_hosts_from_the_node_table():
     assert f"server host-0 10.0.0.1:{port}" in text
     assert f"server host-1 [fd00::2]:{port}" in text
     assert "10.0.0.3" not in text
+
+
+def test_hosts_that_pass_are_verified_without_a_given_name(printed, tmp_path):
+    own, other = tmp_path / "own.pem", tmp_path / "other.pem"
+    with ExitStack() as cleanup:
+        hosts = []
+        for number, pem in enumerate((own, other), 1):
+            write_certificate(pem)
+            host = cleanup.enter_context(MockHost("127.0.0.1", pem))
+            cleanup.callback(host.shutdown)
+            hosts.append(profile(number, "127.0.0.1", s3_port=host.server_port, serves_https=True))
+        passing, failing = (
+            printed(some, "haproxy", "--verify-ca", own, cert_file=own)
+            for some in (hosts[:1], hosts)
+        )
+
+    assert f"verify required ca-file {own} verifyhost localhost" in passing["config"]
+    assert "will not verify" in failing["warnings"][-1]
