@@ -2,12 +2,13 @@
 
 from __future__ import annotations
 
-from collections.abc import Sequence
+from collections.abc import Iterator, Sequence
 from urllib.parse import urlsplit
 
 from objstore_core.base import key_files
 from objstore_core.base.config import Config
-from objstore_core.base.key_files import Kind
+from objstore_core.base.key_files import Kind, Phase
+from objstore_core.tenants.models import Audit
 from objstore_features.health.problems import subject_of
 from objstore_site.home.drives import remembered_drives
 from objstore_site.keys import nodes, on_drives
@@ -18,6 +19,7 @@ from objstore_site.status.report import Problem, Report, State
 
 def add_keys(report: Report, config: Config, states: Sequence[NodeState]) -> None:
     """Say who has the current keys, and warn if the cluster has only one place for them."""
+    report.problems += _removed_hosts()
     if not key_files.is_writable(config.nodes.key_file):
         return  # they are managed elsewhere, and no export can be recorded
     newest = {kind: nodes.own_file(kind).fingerprints[-1] for kind in Kind}
@@ -46,3 +48,23 @@ def add_keys(report: Report, config: Config, states: Sequence[NodeState]) -> Non
             " no other host. If that disk fails, all access keys and encrypted objects are lost."
         )
         report.problems.append(Problem(State.WARNING, problem, EXPORT, "keys", subject_of(problem)))
+
+
+def _removed_hosts() -> Iterator[Problem]:
+    """A host has a key until a rotation that began after its removal has finished."""
+    entries = Audit.objects.filter(action__in=("cluster.remove_host", "keys.rotate"))
+    holders: dict[str, set[str]] = {kind: set() for kind in Kind}
+    left_out: dict[str, set[str]] = {}
+    for entry in entries.order_by("id"):
+        if entry.action == "cluster.remove_host":
+            for hosts in holders.values():
+                hosts.add(entry.subject)
+        elif entry.detail.get("phase") == Phase.STAGED:
+            left_out[entry.subject] = set(holders[entry.subject])
+        elif entry.detail.get("phase") == Phase.FINISHED:
+            holders[entry.subject] -= left_out.get(entry.subject, set())
+    for host in sorted(set().union(*holders.values())):
+        commands = [f"`objstore keys rotate {kind}`" for kind in Kind if host in holders[kind]]
+        text = f"The removed host {host} still has keys of this store, unless it was wiped."
+        fix = f"Run {' and '.join(commands)}, and export the keys again."
+        yield Problem(State.WARNING, text, fix, "keys-on-removed-host", host)

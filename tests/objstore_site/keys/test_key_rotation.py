@@ -26,7 +26,7 @@ from objstore_core.base.errors import (
 from objstore_core.base.key_files import Kind, Phase
 from objstore_core.kms import control
 from objstore_core.kms.models import KmsKey
-from objstore_core.tenants import accounts, second_factor
+from objstore_core.tenants import accounts, audit, second_factor
 from objstore_core.tenants.keyring import keyring
 from objstore_core.tenants.models import AccessKey, SecondFactor
 from objstore_features.events import targets
@@ -288,3 +288,18 @@ def test_status_warns_of_a_cluster_with_one_host_and_no_export(hosts, tmp_path, 
         assert "Warning" not in found
     exported = [keys_of(hosts[1], kind).fingerprints[-1] for kind in Kind]
     assert text(first, replace(second, exported=exported)).endswith("have been exported.")
+
+
+def test_status_names_a_removed_host_until_both_keys_are_rotated_without_it(hosts):
+    def advice_after(kind, *phases):
+        for phase in phases:
+            audit.record("test", "keys.rotate", kind, phase=phase)
+        status_keys.add_keys(report := Report(home=""), config(), [])
+        return "".join(one.fix for one in report.problems if one.subject == "gone")
+
+    assert not advice_after("master", "staged")
+    audit.record("test", "cluster.remove_host", "gone")
+    assert "rotate master" in advice_after("master", "finished")
+    assert "rotate master" not in advice_after("master", "staged", "finished")
+    assert "rotate node" in advice_after("node", "staged")
+    assert not advice_after("node", "finished")
