@@ -5,6 +5,7 @@ from __future__ import annotations
 import fcntl
 import os
 import re
+from collections.abc import Iterator
 from contextlib import suppress
 from dataclasses import dataclass
 from pathlib import Path
@@ -12,6 +13,7 @@ from pathlib import Path
 from storage_nodes.volumes import scratch
 
 FSTAB = Path("/etc/fstab")
+UNITS = Path("/etc/systemd/system")
 TABLE = Path("/proc/self/mountinfo")
 # These derive `f_fsid` from their UUID. Others use the device number, which a reboot may change.
 _STABLE_FSID = {"ext2", "ext3", "ext4", "btrfs", "zfs", "bcachefs", "tmpfs"}
@@ -122,16 +124,25 @@ def is_on_empty_disk(path: Path, before: Position | None) -> bool:
 
 
 def missing_from_fstab(path: Path) -> str:
-    """A mount point above the path that fstab lists, but that has nothing mounted."""
+    """A mount point above the path that fstab or systemd lists, but that has nothing mounted."""
     real = Path(os.path.realpath(path))
     mounted = mount_of(real, table()).point
+    for point in map(Path, _configured_points()):
+        if real.is_relative_to(point) and mounted in point.parents:
+            return str(point)
+    return ""
+
+
+def _configured_points() -> Iterator[str]:
     with suppress(OSError):
         for fields in map(bytes.split, FSTAB.read_bytes().splitlines()):
             if len(fields) > 2 and not fields[0].startswith(b"#"):
-                point = Path(_unescape(fields[1]))
-                if real.is_relative_to(point) and mounted in point.parents:
-                    return str(point)
-    return ""
+                yield _unescape(fields[1])
+    with suppress(OSError):
+        # An enabled mount or automount unit has a link in a folder such as local-fs.target.wants.
+        for unit in UNITS.glob("*/*mount"):
+            with suppress(OSError):
+                yield from re.findall(r"(?m)^\s*Where\s*=\s*(.*\S)", os.fsdecode(unit.read_bytes()))
 
 
 def file_system_id(path: Path) -> str:

@@ -115,3 +115,14 @@ def test_empty_directories_and_modes_are_restored(tmp_path):
 
     assert (home / "postgresql" / "pg_logical" / "snapshots").is_dir()
     assert [path.stat().st_mode & 0o007 for path in private] == [0, 0]
+
+
+def test_no_new_store_is_made_below_an_enabled_mount_unit(tmp_path, mounted, monkeypatch):
+    (wanted := tmp_path / "units/local-fs.target.wants").mkdir(parents=True)
+    (unit := wanted.parent / "disk.mount").write_text(f"[Mount]\nWhere={tmp_path}/disk\n")
+    monkeypatch.setattr(mounts, "UNITS", wanted.parent)
+    require_plan(facts_of(tmp_path / "disk" / "data", []))
+
+    (wanted / unit.name).symlink_to(unit)
+    with pytest.raises(Complaint, match="not mounted"):
+        require_plan(facts_of(tmp_path / "disk" / "data", []))
