@@ -8,11 +8,13 @@ from contextlib import suppress
 from pathlib import Path
 
 from objstore_core.base import failpoints
+from objstore_core.base.io import deadline
 from objstore_core.base.io.files import sync_directory
 from objstore_features.minio_volume.keys import Key
 from objstore_features.minio_volume.volume import Volume
 from objstore_features.replication.models import MinioRelease
 from objstore_features.switching import versions
+from objstore_features.switching.opening import in_time
 
 # The label of a release that covers a whole key, whose files may be half deleted.
 BEGUN = ""
@@ -41,18 +43,25 @@ def remove(volume: Volume, keys: Sequence[Key], newest_ns: int) -> None:
 def finish(volume: Volume, newest_ns: int) -> None:
     """Delete the files whose removal has begun, and then their evidence."""
     paths = list(MinioRelease.objects.filter(label=BEGUN).values_list("path", flat=True))
+    in_time(_delete_files, volume, paths, newest_ns)
+    MinioRelease.objects.filter(path__in=paths).delete()
+
+
+def _delete_files(volume: Volume, paths: list[str], newest_ns: int) -> None:
     changed: set[Path] = set()
     for path in paths:
         key = volume.key(*path.split("/", 1), check_shards=False)
+        deadline.progress()
         if not key.problem and all(one.modified_ns <= newest_ns for one in key.versions):
             for file in list(key.files()):
+                deadline.progress()  # raises if the job has gone on without this thread
                 file.unlink(missing_ok=True)
                 UNLINKED.hit()
             changed.update(map(_prune, key.folders(), key.bucket_folders()))
     for folder in changed:
+        deadline.progress()
         with suppress(FileNotFoundError):
             sync_directory(folder)
-    MinioRelease.objects.filter(path__in=paths).delete()
 
 
 def _prune(folder: Path, bucket: Path) -> Path:

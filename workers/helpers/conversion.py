@@ -9,7 +9,9 @@ from __future__ import annotations
 import asyncio
 import os
 from collections.abc import Generator, Iterator, Sequence
+from contextlib import ExitStack
 from dataclasses import asdict
+from functools import partial
 from typing import NamedTuple
 from uuid import UUID
 
@@ -21,6 +23,7 @@ from objects.values import wire
 from objstore_core.base import clock, failpoints
 from objstore_core.base.config import config
 from objstore_core.base.errors import DataLost, KMSDisabledException, StoreError
+from objstore_core.base.io import deadline
 from objstore_core.base.observability import metrics
 from objstore_core.base.wording import counted
 from objstore_core.jobs.catalogue import CONVERT
@@ -33,7 +36,7 @@ from objstore_features.replication.formats.inventory import Report
 from objstore_features.replication.models import MinioRelease, MinioVolume
 from objstore_features.switching import folders, redundancy, releases, removal, survey, versions
 from objstore_features.switching.folders import State
-from objstore_features.switching.opening import opened
+from objstore_features.switching.opening import in_time, opened
 from objstore_features.switching.service import ABSENT, FAILED, KEPT, responsive_paths
 from workers.helpers import conversion_checks, lanes, moving
 from workers.helpers.conversion_checks import Scrub
@@ -69,7 +72,8 @@ def run(scrub: Scrub) -> Iterator[Step]:
         raise GiveUp("No conversion was requested with `objstore volume convert`.")
     releases.install()
     try:
-        with opened(responsive_paths(row)) as volume:
+        with ExitStack() as cleanup:
+            volume: Volume = in_time(cleanup.enter_context, opened(responsive_paths(row)))
             if UUID(volume.layout.deployment_id) != row.id:
                 raise NotYet("These drives hold another MinIO's volume.", after_s=_RETRY_S)
             folders.record_state(config().home, row.state)
@@ -80,7 +84,7 @@ def run(scrub: Scrub) -> Iterator[Step]:
             " or give MinIO's directories to that user.",
             after_s=_RETRY_S,
         ) from error
-    except (VolumeRefused, StoreError) as error:
+    except (VolumeRefused, StoreError, deadline.Expired) as error:
         raise NotYet(str(error), after_s=_RETRY_S) from error
 
 
@@ -119,8 +123,8 @@ class _Conversion:
     def _require_exclusive(self) -> None:
         wait_if_held()
         row, roots = self._row, [drive.root for drive in self._volume.layout.drives]
-        if folders.has_run(roots, row.activity):
-            row.activity = folders.activity(roots)
+        if in_time(folders.has_run, roots, row.activity):
+            row.activity = in_time(folders.activity, roots)
             row.save(update_fields=["activity"])
             raise NotYet("MinIO has run on the volume. Stop it.", after_s=folders.ALL_WRITES_S)
         quiet_s = clock.timestamp() - max(row.activity, default=0)
@@ -133,8 +137,9 @@ class _Conversion:
         begun, after = (os.fsdecode(bytes.fromhex(one)) for one in self._row.position or ("", ""))
         keys: list[Key] = []
         left_bytes = left_versions = 0
-        for name in (one for one in survey.bucket_names(self._volume) if one >= begun):
-            for key in self._volume.walk(name, after if name == begun else ""):
+        for name in (one for one in in_time(survey.bucket_names, self._volume) if one >= begun):
+            walk = self._volume.walk(name, after if name == begun else "")
+            while key := in_time(partial(next, walk, None)):
                 size = sum(one.size_bytes for one in key.versions)
                 if keys and (size > left_bytes or left_versions <= 0):
                     yield keys
@@ -156,7 +161,7 @@ class _Conversion:
         verdicts = {
             path: (FAILED if _has_drive_error(key) else KEPT, why)
             for path, key in by_path.items()
-            if (why := removal.obstacle(key, self._newest_ns))
+            if (why := in_time(removal.obstacle, key, self._newest_ns))
         }
         readable = {
             (path, versions.label_of(one)): one

@@ -1,6 +1,7 @@
 """The intake, reads and the conversion's evidence, on a database with drives in memory."""
 
 import shutil
+import threading
 
 import pytest
 
@@ -15,6 +16,7 @@ from objstore_core.base.ranges import ByteRange
 from objstore_core.django_helpers import statements
 from objstore_core.jobs.step import GiveUp, NotYet
 from objstore_core.tenants.models import AccessKey
+from objstore_features.minio_volume.keys import Key
 from objstore_features.replication.models import MinioVolume
 from objstore_features.switching import reading as source_reading
 from objstore_features.switching import service
@@ -230,3 +232,21 @@ def test_another_volume_at_the_same_paths_is_not_converted(switch, drives):
         convert(drives)
 
     assert sorted(drives[0].rglob("*")) == before
+
+
+def test_a_drive_that_hangs_within_a_round_does_not_keep_the_job(switch, drives, monkeypatch):
+    hangs, returns = threading.Event(), threading.Event()
+
+    def files(key):
+        hangs.set()
+        returns.wait(60)
+        raise OSError
+
+    switch()
+    with monkeypatch.context() as patch, deadline.cut_short_when(hangs.is_set):
+        patch.setattr(Key, "files", files)
+        with pytest.raises(NotYet, match="drive of MinIO"):
+            convert(drives)
+    returns.set()
+
+    assert convert(drives) == {"sse-c"}
