@@ -90,7 +90,7 @@ def describe() -> dict[str, Any]:
 def convert(*, actor: str) -> None:
     """Queue the conversion. Repeating it tries the keys that were kept."""
     row = find()
-    if row.state == State.READING or row.problem:
+    if row.state == State.READING or (row.problem and releases.is_any_needed()):
         raise InvalidRequest(f"The volume cannot be converted now. {row.problem}".strip())
     if row.state == State.SERVING and not set(present_activity(row)) <= set(row.activity):
         raise InvalidRequest(f"{HAS_RUN} {STOP_MINIO}")

@@ -58,7 +58,11 @@ def _until_converted(row: MinioVolume) -> Iterator[Problem]:
         yield Problem(State.WARNING, f"{text.rstrip('.')}.", fix, "minio-converting")
     if row.problem:
         text = f"MinIO's volume cannot be read. {row.problem}"
-        yield Problem(State.DEGRADED, text, "Mount its drives, and restart.", "minio-drives")
+        fix = (
+            "Mount its drives, and restart. If they are lost for good, delete the versions that"
+            " were on them, and then convert the volume."
+        )
+        yield Problem(State.DEGRADED, text, fix, "minio-drives")
     elif missing := row.drive_count - len(activity):
         text = f"MinIO's data lacks {counted(missing, 'drive')} of its {row.drive_count}."
         yield Problem(State.DEGRADED, text, _CONVERT, "minio-drives")

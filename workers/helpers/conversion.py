@@ -47,6 +47,7 @@ COPIED = failpoints.declare(
     "convert.copied", point="switch", doc="A round's keys have their copies."
 )
 _RETRY_S = 15.0
+_WAS_MISSING = "A drive was missing. If it returns, convert again."
 _HOLDERS = f"""
 SELECT tiering ->> 'source', tiering ->> 'source_version', id, is_null,
        (SELECT name FROM bucket b WHERE b.id = bucket_id), key, size
@@ -71,6 +72,9 @@ def run(scrub: Scrub) -> Iterator[Step]:
     if row is None:
         raise GiveUp("No conversion was requested with `objstore volume convert`.")
     releases.install()
+    if row.problem and not releases.is_any_needed():
+        _finish_without_volume(row)
+        return
     try:
         with ExitStack() as cleanup:
             volume: Volume = in_time(cleanup.enter_context, opened(responsive_paths(row)))
@@ -88,13 +92,23 @@ def run(scrub: Scrub) -> Iterator[Step]:
         raise NotYet(str(error), after_s=_RETRY_S) from error
 
 
+def _finish_without_volume(row: MinioVolume) -> None:
+    """Nothing is deleted, and status asks for another pass if the drives return."""
+    report = Report()
+    for _ in range(row.drive_count):
+        report.add(ABSENT, detail=_WAS_MISSING)
+    row.position, row.kept, row.state = None, asdict(report), State.CONVERTED
+    row.save(update_fields=["position", "kept", "state"])
+    folders.record_state(config().home, row.state)
+
+
 class _Conversion:
     def __init__(self, row: MinioVolume, volume: Volume, scrub: Scrub) -> None:
         self._row, self._volume, self._scrub = row, volume, scrub
         self._newest_ns: int = row.totals["newest_ns"]
         self._report = Report(**row.kept) if row.position else Report()
         for _ in volume.layout.missing_drives[self._report.problems.get(ABSENT, 0) :]:
-            self._report.add(ABSENT, detail="A drive was missing. If it returns, convert again.")
+            self._report.add(ABSENT, detail=_WAS_MISSING)
 
     def steps(self) -> Iterator[Step]:
         row = self._row

@@ -250,3 +250,19 @@ def test_a_drive_that_hangs_within_a_round_does_not_keep_the_job(switch, drives,
     returns.set()
 
     assert convert(drives) == {"sse-c"}
+
+
+def test_a_lost_volume_is_converted_once_no_version_needs_it(switch, drives):
+    switch()
+    start = {"say": print, "progress": print}
+    Start(drives=[], **start).run()
+    with pytest.raises(InvalidRequest, match="cannot be converted"):
+        service.convert(actor="test")
+    silently("DELETE FROM version WHERE tiering ? 'source'")
+
+    assert "blocks" in convert(drives)
+
+    assert service.describe()["state"] == "converted"
+    assert not codes() & {"minio-drives", "minio-converting"}
+    Start(drives=drives, **start).run()
+    assert "minio-converting" in codes()
