@@ -8,6 +8,7 @@ from pathlib import Path
 
 from objstore_core.base.io.ballast import (
     FILE,
+    SIZE_BYTES,
     SLICE_BYTES,
     START_INODES,
     grow,
@@ -17,8 +18,6 @@ from objstore_core.base.io.ballast import (
     release_slice,
 )
 
-# Two WAL segments, and as much again for logs and table pages.
-SIZE_BYTES = 64 << 20
 _SMALL_DISK_BYTES = 4 << 30  # gets half of it
 _LOW_BYTES = 2 << 30
 # A WAL segment and some pages.

@@ -19,7 +19,7 @@ from aiohttp import web
 
 from objstore_core.base.config import Config
 from objstore_core.base.errors import ConfigurationError
-from objstore_core.base.io import malloc
+from objstore_core.base.io import ballast, malloc
 from objstore_core.base.key_files import RELOAD_S, KeyFile, Kind
 from storage_nodes.node import added_drives, invitations
 from storage_nodes.node.disk import Disk
@@ -63,6 +63,7 @@ async def run(options: NodeOptions, config: Config) -> None:
         limits=_limits(config),
         state=options.state,
         disk=Disk(skip_fsync=config.proof.skip_fsync),
+        home_has_ballast=_home_has_ballast(config),
     )
     http = HttpDoor(options.name, slots, key)
     app = http.application()
@@ -149,6 +150,13 @@ def _announce(options: NodeOptions, address: str) -> None:
     draft = options.ready_file.with_name(options.ready_file.name + ".new")
     draft.write_text(json.dumps(told))
     draft.replace(options.ready_file)
+
+
+def _home_has_ballast(config: Config) -> bool:
+    """Only a runner keeps one. With a reserve below that size, it takes it when it is needed."""
+    reserve_bytes = config.nodes.reserve_bytes
+    is_frugal = reserve_bytes is not None and reserve_bytes < ballast.SIZE_BYTES
+    return is_frugal or (config.home / ballast.FILE).exists()
 
 
 def _limits(config: Config) -> DriveLimits:

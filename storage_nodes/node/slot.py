@@ -55,11 +55,19 @@ class Slots:
     """All paths of one daemon."""
 
     def __init__(
-        self, paths: list[Path], cluster: UUID, *, limits: DriveLimits, state: Path, disk: Disk
+        self,
+        paths: list[Path],
+        cluster: UUID,
+        *,
+        limits: DriveLimits,
+        state: Path,
+        disk: Disk,
+        home_has_ballast: bool = True,
     ) -> None:
         self.cluster = cluster
         self.limits = limits
         self.state = state
+        self.home_has_ballast = home_has_ballast
         self.disk = disk
         self.buffers = BodyBuffers(transfer_bytes(config()))
         self.slots = [Slot(path, self) for path in paths]
@@ -307,8 +315,8 @@ class Slot:
                 limits=house.limits,
                 verify=self.verify,
                 volume=found,
-                # The home directory has a ballast of its own.
-                has_ballast=found.device != volume.describe(house.state).device,
+                has_ballast=not house.home_has_ballast
+                or found.device != volume.describe(house.state).device,
             )
 
         try:

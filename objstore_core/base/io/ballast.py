@@ -9,6 +9,8 @@ from pathlib import Path
 FILE = "run/ballast"
 # It holds inodes, as empty directories.
 INODES = "run/inodes"
+# Two WAL segments, and as much again for logs and table pages.
+SIZE_BYTES = 64 << 20
 SLICE_BYTES = 1 << 20
 # What a start needs, unless it must create a WAL segment.
 _START_BYTES = 8 << 20

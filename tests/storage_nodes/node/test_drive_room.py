@@ -4,17 +4,21 @@ import errno
 import os
 import shutil
 from dataclasses import replace
+from functools import partial
 from pathlib import Path
 from types import SimpleNamespace
 from uuid import UUID
 
 import pytest
 
+from objstore_core.base.config import config, override
 from objstore_core.base.errors import DriveFull
 from storage_nodes.formats.shard_name import JournalName, ShardName
+from storage_nodes.node import daemon
 from storage_nodes.node.disk import Disk
 from storage_nodes.node.drive import DriveLimits
 from storage_nodes.volumes import volume
+from tests.support import disks
 from tests.support.disks import DriveOnDisk, TestDisk
 from tests.support.nodes import files_below
 
@@ -199,3 +203,20 @@ def test_a_drive_on_its_own_disk_lends_its_ballast_only_to_free_space(tmp_path, 
     assert on_disk.drive.trash(NAME)
     assert disk_usage().free == 0
     on_disk.close()
+
+
+@pytest.mark.parametrize("has_runner", [True, False])
+def test_a_drive_on_the_homes_disk_has_ballast_unless_the_home_has(
+    tmp_path, monkeypatch, has_runner
+):
+    if has_runner:
+        (tmp_path / "run").mkdir()
+        (tmp_path / "run/ballast").touch()
+    with override(nodes={"reserve_bytes": None}):
+        found = daemon._home_has_ballast(replace(config(), home=tmp_path))
+    monkeypatch.setattr(disks, "Slots", partial(disks.Slots, home_has_ballast=found))
+    on_disk = DriveOnDisk(tmp_path)
+    on_disk.drive.tend_trash(1)
+    on_disk.close()
+
+    assert (on_disk.path / "tmp/run/ballast").exists() != has_runner
