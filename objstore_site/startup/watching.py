@@ -47,6 +47,10 @@ class Watcher:
         before = self._mounts, self._times
         if has_mounted := bool(self._poller.poll(0)):
             self._mounts, self._retry_s = self._drive_mounts(), _FIRST_RETRY_S
+            if self._mounts == before[0] and any(one.point != Path("/") for one in self._mounts):
+                # A disk that was swapped between two calls looks the same. Usually the event was
+                # another program's mount, so many events share one check.
+                self._reread_at = min(self._reread_at, monotonic() + _LAST_RETRY_S)
         self._times = self._modified()
         # A new file system may have the device and the options of the former one.
         may_be_new = has_mounted and bool(self.unfinished.missing or self.unfinished.replaced)

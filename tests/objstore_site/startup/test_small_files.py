@@ -1,6 +1,7 @@
 """Identities, lists and markers are renewed from a good source, and from no other."""
 
 import shutil
+from types import SimpleNamespace
 
 import pytest
 
@@ -83,6 +84,18 @@ def test_the_files_are_read_again_once_an_hour(tmp_path, monkeypatch):
     watcher = watching.Watcher(config_of(tmp_path))
     assert not watcher.has_changed()
     later = watching.monotonic() + watching.REREAD_EVERY_S
+    monkeypatch.setattr(watching, "monotonic", lambda: later)
+
+    assert [watcher.has_changed(), watcher.has_changed()] == [True, False]
+
+
+def test_a_mount_that_looks_unchanged_is_checked_within_minutes(tmp_path, monkeypatch):
+    same, events = [watching.mounts.Mount(tmp_path, tmp_path)], iter([["mounted"]])
+    monkeypatch.setattr(watching.Watcher, "_drive_mounts", lambda _: same)
+    watcher = watching.Watcher(config_of(tmp_path))
+    watcher._poller = SimpleNamespace(poll=lambda _: next(events, []))
+    assert not watcher.has_changed()
+    later = watching.monotonic() + 300
     monkeypatch.setattr(watching, "monotonic", lambda: later)
 
     assert [watcher.has_changed(), watcher.has_changed()] == [True, False]
