@@ -81,6 +81,10 @@ UPDATE job SET
 WHERE id = %(id)s AND token = %(token)s AND state IN ('leased', 'paused') AND owed_again
 """
 
+# Waiting costs no attempt, so a job that is done at its first has only the reason of a wait.
+_FINISHED = _LIST.replace(
+    '"last_error"', "CASE WHEN %(outcome)s = 'done' AND attempts <= 1 THEN '' ELSE last_error END"
+)
 FINISH = f"""
 WITH gone AS (
     DELETE FROM job
@@ -88,7 +92,7 @@ WITH gone AS (
     RETURNING *
 )
 INSERT INTO job_done ({_LIST}, finished, outcome)
-SELECT {_LIST}, statement_timestamp(), %(outcome)s FROM gone
+SELECT {_FINISHED}, statement_timestamp(), %(outcome)s FROM gone
 """
 
 # A scheduled job that failed makes way for the next slot; the others stay, to be seen and retried.

@@ -188,3 +188,15 @@ def test_a_job_stops_after_its_step_when_the_worker_is_to_end():
             stopping.withdraw()
 
         assert (job(one).state, job(one).cursor, job(one).sent_at) == ("ready", 1, None)
+
+
+def test_a_finished_job_does_not_keep_the_reason_of_a_wait():
+    def resting(subject: str, cursor: Any, context: Context) -> Iterator[Step]:
+        if cursor is None:
+            yield Step(done=1, cursor=1, rest_s=1e-6)
+
+    with family("waited", resting) as made:
+        one = owe(made)
+        assert [run_job(one), run_job(one)] == ["not yet", "done"]
+
+    assert JobDone.objects.get(id=one).last_error == ""
