@@ -14,7 +14,8 @@ from concurrent.futures import Future, ThreadPoolExecutor
 from contextlib import ExitStack, suppress
 from functools import cache
 from pathlib import Path
-from time import monotonic
+from time import monotonic, sleep
+from typing import BinaryIO
 
 from objstore_core.base.config import config
 from objstore_core.base.errors import InvalidArgument
@@ -27,6 +28,9 @@ STEP_BYTES = 1 << 20
 SAMPLE_BYTES = 32 << 20
 # Linux cuts each advice to the device's read-ahead or request size, which is at least this.
 _ADVICE_BYTES = 128 << 10
+# A node that keeps its turn this long may be paused. The others then take no turns for a while.
+MAX_WAIT_S, _WITHOUT_TURNS_S = 5 * MAX_TURN_S, 60.0
+_POLL_S = 0.002
 
 # Returns a descriptor, which the caller closes, and the size of its file.
 Opener = Callable[[], tuple[int, int]]
@@ -38,6 +42,7 @@ class Prefetcher:
     def __init__(self, disks: Sequence[str] = ("",), lock: Path | None = None) -> None:
         """Nodes that share the disk take turns through the file `lock`."""
         self._lock, self._disk = lock, disks[0]
+        self._takes_turns_at = 0.0
         self._sampled, self._is_fast = block_devices.activity(self._disk), False
         self._long = ThreadPoolExecutor(len(disks), "long runs")
         self._short = ThreadPoolExecutor(len(disks) * SHORT_RUNS_AT_ONCE, "short runs")
@@ -64,11 +69,11 @@ class Prefetcher:
 
     def _run_in_turn(self, open_file: Opener, offset: int, length: int) -> float:
         with ExitStack() as turn:
-            if self._lock is not None:
+            if self._lock is not None and monotonic() >= self._takes_turns_at:
                 # flock is not fair. Whoever holds the second file is next.
                 with suppress(OSError), self._lock.with_suffix(".next").open("ab") as place:
-                    fcntl.flock(place, fcntl.LOCK_EX)
-                    fcntl.flock(turn.enter_context(self._lock.open("ab")), fcntl.LOCK_EX)
+                    if not (_take(place) and _take(turn.enter_context(self._lock.open("ab")))):
+                        self._takes_turns_at = monotonic() + _WITHOUT_TURNS_S
             return _run(open_file, offset, length, self._step_bytes)
 
 
@@ -78,6 +83,16 @@ def shared_by(disks: tuple[str, ...]) -> Prefetcher:
     if len(disks) > 1:
         return Prefetcher(disks)
     return Prefetcher(disks, config().nodes.socket_dir / f"disk-{disks[0]}.turn")
+
+
+def _take(lock: BinaryIO) -> bool:
+    until = monotonic() + MAX_WAIT_S
+    while monotonic() < until:
+        with suppress(BlockingIOError):
+            fcntl.flock(lock, fcntl.LOCK_EX | fcntl.LOCK_NB)
+            return True
+        sleep(_POLL_S)
+    return False
 
 
 def _run(open_file: Opener, offset: int, length: int, step_bytes: int) -> float:

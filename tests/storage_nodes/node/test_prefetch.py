@@ -1,5 +1,6 @@
 """The order in which a node sends runs to its disk."""
 
+import fcntl
 import os
 import threading
 
@@ -35,6 +36,7 @@ def test_long_runs_take_turns_in_steps_and_a_short_one_passes_them(
         return 0.01
 
     monkeypatch.setattr(prefetch, "_wait_for", wait_for)
+    monkeypatch.setattr(prefetch, "MAX_WAIT_S", 60)
     queues = [prefetch.Prefetcher(lock=tmp_path / "disk.turn") for _ in range(nodes)]
     runs = [queues[0].submit(_open, 0, 5 * MIB)]
     is_waiting.wait(60)
@@ -64,3 +66,15 @@ def test_nothing_is_read_ahead_while_the_disk_outruns_a_hard_disk(advised, monke
     for at in range(3):
         disk.submit(_open, at * MIB, MIB).result(60)
     assert advised == [2]
+
+
+@pytest.mark.parametrize("held", ["disk.turn", "disk.next"])
+def test_a_paused_node_delays_only_one_run_of_its_neighbour(advised, monkeypatch, tmp_path, held):
+    monkeypatch.setattr(prefetch, "_wait_for", lambda *_: 0.01)
+    disk = prefetch.Prefetcher(lock=tmp_path / "disk.turn")
+    with (tmp_path / held).open("ab") as lock:
+        fcntl.flock(lock, fcntl.LOCK_EX)
+        for wait_s in (0.01, 600):
+            monkeypatch.setattr(prefetch, "MAX_WAIT_S", wait_s)
+            disk.submit(_open, 0, 5 * MIB).result(60)
+    assert advised == [0, 1, 2, 3, 4] * 2
