@@ -166,3 +166,12 @@ def test_a_copy_source_may_begin_with_a_slash():
     policy = translated(ALL, statement("Deny", "s3:PutObject", Condition=condition))
     assert not allows(policy, "s3:PutObject", keys={"s3:x-amz-copy-source": ["secret/k"]})
     assert allows(policy, "s3:PutObject", keys={"s3:x-amz-copy-source": ["other/k"]})
+
+
+def test_a_deny_that_names_a_version_id_of_minio_covers_every_version():
+    condition = {"StringEquals": {"s3:VersionId": "cacc9484-b011-4946-bc61-0f3cd4087d91"}}
+    policy = translated(
+        ALL, statement("Deny", "s3:DeleteObjectVersion", "*") | {"Condition": condition}
+    )
+    assert not allows(policy, "s3:DeleteObjectVersion", keys={"s3:versionid": ["ours"]})
+    assert allows(policy, "s3:GetObject")
