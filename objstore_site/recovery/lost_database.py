@@ -88,6 +88,8 @@ class Survey:
         if not self.missing:
             return "Every host answers. Run this again with --yes."
         missing = ", ".join(f"{host.name} ({host.address})" for host in self.missing)
+        if alive := [host.name for host in self.missing if offers_drives(host.profile)]:
+            missing += f". A node still runs on {', '.join(alive)}"
         return (
             f"These hosts do not answer: {missing}. Start `objstore run` on each that has"
             " survived, make sure that the others are stopped and not just cut off, and run this"

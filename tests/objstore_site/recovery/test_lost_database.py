@@ -214,3 +214,8 @@ def test_a_copy_that_cannot_start_is_given_up_only_on_request(site, monkeypatch)
     cluster.journaling_own_copy(found, said.append, accept_gaps=True)(site, [])
 
     assert "commits that the journal lacks" in said[0]
+
+
+def test_a_silent_host_whose_node_still_runs_is_named(site, monkeypatch):
+    monkeypatch.setattr(recovery, "offers_drives", lambda host: host.name != "b")
+    assert "A node still runs on c." in survey(site, "ad").precautions
