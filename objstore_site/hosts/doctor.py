@@ -207,6 +207,17 @@ def _volume_findings(volumes: list[volume.Volume]) -> Iterator[Finding]:
         yield Finding(failure_domains.UNKNOWN_DISKS, "Check that each has its own.", "warning")
 
 
+def _console(config: Config) -> Iterator[Finding]:
+    if config.console.url and not config.proxy.trusted:
+        text = (
+            "Any peer on a private network can choose its address for the console's log-in limits."
+        )
+        yield Finding(text, "Set proxy.trusted to the proxy's address, or to 127.0.0.1.", "warning")
+    if config.console.debug:
+        text = "The console's error pages show its settings and variables to everybody."
+        yield Finding(text, "Turn console.debug off.", "warning")
+
+
 _CHECKS: dict[str, tuple[Callable[[Config], Iterator[Finding]], str]] = {
     "members": (service.check_members, "Run `objstore cluster members`."),
     "database": (_database, "Start the store, or correct DATABASE_URL or the setting named."),
@@ -223,5 +234,6 @@ _CHECKS: dict[str, tuple[Callable[[Config], Iterator[Finding]], str]] = {
     "backups": (backup_findings.check, "Run `objstore backup list`."),
     "file systems": (_file_systems, "Check that /proc and the drives are mounted."),
     "policies": (stored_policies.check, stored_policies.FIX),
+    "console": (_console, "Check the console's settings."),
     "sharing": (sharing.check, "Run `objstore remote list` and `objstore events list`."),
 }

@@ -5,8 +5,9 @@ from __future__ import annotations
 import pytest
 from django.test import RequestFactory
 
-from objstore_core.base.config import override
+from objstore_core.base.config import config, override
 from objstore_site.console import peers
+from objstore_site.hosts import doctor
 
 
 @pytest.mark.parametrize(
@@ -31,3 +32,12 @@ def test_a_proxy_is_believed_where_one_is_configured(
 
     with override(console={"url": url}):
         assert peers.address(request) == address
+
+
+def test_the_doctor_warns_of_an_unnamed_proxy_and_of_debug_pages() -> None:
+    with override(console={"url": "https://console", "debug": True}):
+        proxy, debug = doctor._console(config())
+    assert "proxy.trusted" in proxy.fix
+    assert "console.debug" in debug.fix
+    with override(console={"url": "https://console"}, proxy={"trusted": ["10.0.0.1"]}):
+        assert not list(doctor._console(config()))
