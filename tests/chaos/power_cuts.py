@@ -10,6 +10,7 @@ from __future__ import annotations
 import functools
 import random
 import shutil
+import time
 from collections.abc import Callable, Iterator
 from dataclasses import replace
 from pathlib import Path
@@ -108,7 +109,7 @@ def first_starts(folder: Path, *, kind: str, seed: int) -> str:
     """Power goes while a new store is set up; the next start brings it about, or the one after."""
     refuse_without_power(kind)
     chance = random.Random(f"{kind}:{seed}")
-    cuts = stores = 0
+    cuts, stores, start_s = 0, 0, START_S
     while cuts < CUTS:
         mine = folder / str(stores)
         disk = FileSystem(kind, mine)
@@ -116,8 +117,11 @@ def first_starts(folder: Path, *, kind: str, seed: int) -> str:
         try:
             disk.make()
             while not life.cuts or chance.random() < 0.5:
-                life.cut_a_start(within_s=START_S)
+                life.cut_a_start(within_s=start_s)
+            began = time.monotonic()
             life.store.start()
+            # Cuts must reach the last steps on a slow machine too.
+            start_s = max(start_s, time.monotonic() - began)
             life.judge().demand_clean()
         finally:
             life.store.kill_everything()
