@@ -176,7 +176,7 @@ damage-sweep: servers ## As root: damage each kind of file of a store in turn; n
 	unshare --mount $(PYTHON) -m tests.damage $(ARGS)
 
 cluster-test: venv ## As root: three hosts that are killed, cut off and wiped under load
-	$(PYTHON) -m tests.hosts $(ARGS)
+	$(PYTHON) -m tests.hosts.failovers $(ARGS)
 
 deploy-check: venv ## Try the files in deploy/; needs root, and Debian's prometheus, pgbackrest, nginx and gettext-base
 	$(PYTHON) -m pytest --timeout 900 tests/deploy/check_files.py tests/deploy/check_dashboard.py tests/deploy/check_own_servers.py
