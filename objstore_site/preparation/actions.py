@@ -103,6 +103,9 @@ class Actions:
             case Step.REGISTER:
                 drive_records.follow_new_home(config, facts)
                 self._provisioning.register(facts.invocation.drives)
+                if further := facts.invocation.further_drives:
+                    drive_records.add_further(config, further, say)
+                    self._provisioning.register(facts.invocation.drives)
             case Step.MATCH_DRIVES:
                 facts = drive_records.match(config, facts)
                 drive_records.report_missing(decide(facts).missing, say)

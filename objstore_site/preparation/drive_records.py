@@ -11,14 +11,19 @@ from django.db.models import QuerySet
 
 from objstore_core.base.config import Config
 from objstore_core.base.errors import InvalidRequest
-from objstore_site.home import location
+from objstore_core.jobs.catalogue import REBALANCE
+from objstore_core.jobs.enqueue import enqueue
+from objstore_core.tenants import audit
+from objstore_features.switching.folders import HIDDEN
+from objstore_site.home import location, membership
 from objstore_site.hosts.first_credentials import ACTOR
 from objstore_site.preparation import host, nodes
 from objstore_site.startup import copies, drive_survey, layouts, report
 from objstore_site.startup.facts import DriveFacts, DriveState, Facts, Layout
-from storage_nodes.cluster import holds, redundancy, replacement
-from storage_nodes.models import Drive
-from storage_nodes.volumes import probe
+from storage_nodes.cluster import expansion, holds, redundancy, replacement
+from storage_nodes.models import Drive, Node
+from storage_nodes.node.identity import DriveRefused
+from storage_nodes.volumes import probe, system_disk
 
 
 def follow_new_home(config: Config, facts: Facts) -> None:
@@ -36,6 +41,22 @@ def follow_new_home(config: Config, facts: Facts) -> None:
     for former, relative in facts.recorded.inner_drives().items():
         if former not in configured and config.home / relative in configured:
             _own_rows(config).filter(path=str(former)).update(path=str(config.home / relative))
+
+
+def add_further(config: Config, paths: Sequence[Path], say: Callable[[str], None]) -> None:
+    """Do what `objstore drive add` does, before the nodes run."""
+    node = Node.objects.get(name=membership.node_name(config.home))
+    for path in paths:
+        try:
+            drive = expansion.add_directory(node, path, 1)
+        except (DriveRefused, OSError) as error:
+            raise InvalidRequest(f"{path} cannot be a drive. {error}") from None
+        audit.record(ACTOR, "drive.add", str(drive.pk), path=str(path), group=drive.group)
+        say(f"Added {path} as drive {drive.pk}.")
+        named = path.parents[1] if path.parent.name == HIDDEN else path.parent
+        if warning := system_disk.warning(named):
+            say(system_disk.joined([warning]))
+    enqueue(REBALANCE, detail={"full": True})
 
 
 def match(config: Config, facts: Facts) -> Facts:

@@ -15,6 +15,7 @@ from pathlib import Path
 
 from objstore_site.home import contents, location
 from objstore_site.home.location import Location
+from objstore_site.startup.drive_survey import takes_further_drives
 from objstore_site.system.complaint import Complaint
 from storage_nodes.node.identity import IDENTITY
 from storage_nodes.volumes import mounts, probe
@@ -41,12 +42,12 @@ def drives_in(directory: Path, homes: Sequence[Path]) -> list[Path]:
 
 
 def record_of_grown_home(directories: Sequence[Path], usable: Sequence[Path]) -> Location | None:
-    """The record of a home among the directories, if it has had a drive in each of the others."""
+    """The record of a home among the directories, if the others have or can get its drives."""
     for home in filter(contents.holds_store, usable if len(directories) > 1 else ()):
         inner = probe.responsive(home.glob(location.INNER_DRIVE))
         if recorded := location.newest([home, *inner]):
             expected = {former_drive(one, recorded) for one in directories if one != home}
-            if expected <= set(recorded.outer_drives()):
+            if expected <= set(recorded.outer_drives()) or takes_further_drives(home):
                 return recorded
     return None
 

@@ -55,6 +55,32 @@ def take(config: Config, given: Sequence[Path], relocation: copies.Relocation | 
     return Survey(tuple(given), tuple(drives), recorded, None if is_correct else layout)
 
 
+def takes_further_drives(home: Path) -> bool:
+    """Whether it has inner drives, and lacks none whose place a new directory could be taking."""
+    recorded = location.read(home)
+    if not (recorded and recorded.inner_drives() and recorded.home.path == os.path.realpath(home)):
+        return False
+    outer = recorded.outer_drives()
+    return location.formatted(probe.responsive(outer)) == outer
+
+
+def further(config: Config, given: Sequence[Path]) -> tuple[Path, ...]:
+    """Those of `objstore server`'s drives that such a home has never used."""
+    if not (given and takes_further_drives(config.home)):
+        return ()
+    recorded, own = location.read(config.home), location.cluster_of(config.nodes.key_file)
+    return tuple(
+        path
+        for path in probe.responsive(given)
+        if path.name == contents.DRIVE
+        and not path.is_relative_to(config.home)
+        and not (recorded and str(path) in recorded.drives)
+        # An interrupted start may have formatted it.
+        and location.cluster_of(path / IDENTITY) in (None, own)
+        and not (os.path.exists(path / location.FILE) or any(path.glob("journal/*")))
+    )
+
+
 def opens_keys(config: Config, drives: Sequence[Path]) -> bool:
     """Whether the home can open the keys on these drives without the secret."""
     if not any(os.path.exists(path / contents.KEYS_FILE) for path in drives):

@@ -17,6 +17,8 @@ class Invocation:
 
     command: str = "run"
     drives: tuple[Path, ...] = ()
+    # New drives for a store that began in one directory. `gather` moves them here from `drives`.
+    further_drives: tuple[Path, ...] = ()
     # The directory from which `objstore server` took its certificate.
     certificates: str = ""
     # What the operator accepts of MinIO's volume.

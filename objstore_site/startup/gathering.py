@@ -31,14 +31,16 @@ from storage_nodes.volumes import mounts, volume
 
 def gather(config: Config, invocation: Invocation) -> Facts:
     """Look at the home and the drives. A disk that fails or hangs is a fact like any other."""
-    home, relocation = Home(config.home), copies.find(config.home, invocation.drives)
-    survey = drive_survey.take(config, invocation.drives, relocation)
+    further = drive_survey.further(config, invocation.drives)
+    given = [path for path in invocation.drives if path not in further]
+    home, relocation = Home(config.home), copies.find(config.home, given)
+    survey = drive_survey.take(config, given, relocation)
     present = [one.path for one in survey.drives if one.state is DriveState.PRESENT]
     responsive = [one.path for one in survey.drives if one.state is not DriveState.FAILING]
     recorded = survey.recorded
     here = recorded if recorded and recorded.home.path == os.path.realpath(home.path) else None
     return Facts(
-        invocation=replace(invocation, drives=survey.given),
+        invocation=replace(invocation, drives=survey.given, further_drives=further),
         home=HomeFacts(
             path=home.path,
             is_new=location.read(home.path) is None,

@@ -83,6 +83,25 @@ def test_a_further_empty_directory_is_left_for_drive_add(grown, tmp_path):
     assert (facts.home.path, facts.present, len(plan.replaced)) == (first, [drive], 1)
 
 
+@pytest.mark.parametrize("order", [1, -1])
+def test_a_store_in_one_directory_takes_a_further_one(tmp_path, order):
+    first, _ = stopped_store(tmp_path, disks=1)
+
+    facts, plan = server(*[first, tmp_path / "second"][::order])
+
+    assert (facts.home.path, facts.invocation.drives, plan) == (first, (), server(first)[1])
+    assert facts.invocation.further_drives == (tmp_path / "second" / contents.DRIVE,)
+
+
+def test_no_directory_is_added_while_a_drive_is_missing(grown, tmp_path):
+    first, second, _ = grown
+    assert len(server(first, second, tmp_path / "third")[0].invocation.further_drives) == 1
+    shutil.rmtree(second)
+
+    with pytest.raises(Complaint, match="other directories"):
+        server(first, tmp_path / "third")
+
+
 def test_a_new_store_leaves_the_backup_of_a_lost_one_alone(tmp_path):
     stopped_store(tmp_path / "lost")
     shutil.copytree(tmp_path / "lost" / "disk1", tmp_path / "new" / "disk1")
