@@ -21,7 +21,7 @@ from objstore_core.base.request_context import acting_as
 from objstore_core.base.settings.flags import consume_flags
 from objstore_core.django_helpers.commands import command_context
 from objstore_site.command_line import catalogue, guard
-from objstore_site.home import last_run, membership
+from objstore_site.home import last_run, membership, minio_settings
 from objstore_site.running import reach_running_store
 from objstore_site.startup import copies
 
@@ -65,6 +65,7 @@ def main() -> None:
     try:
         sys.argv[1:] = consume_flags(sys.argv[1:])
         membership.apply()
+        minio_settings.apply(config().explicit)
         if sys.argv[1:2] == ["backup"] and membership.read(config().home) is None:
             last_run.apply()
         if sys.argv[1:3] != ["keys", "export"] and sys.argv[1:2] != ["doctor"]:

@@ -2,6 +2,7 @@
 
 from __future__ import annotations
 
+import json
 import os
 import time
 from collections.abc import Callable, Iterable, Sequence
@@ -18,7 +19,7 @@ HIDDEN = ".objstore"
 MINIO_SYSTEM = ".minio.sys"
 # An idle MinIO tests its drives every 15 seconds, and saves its usage every minute.
 IDLE_WRITES_S, ALL_WRITES_S = 17.0, 65.0
-_STATE_FILE = "minio-state"
+_STATE_FILE, _VARIABLES_FILE = "minio-state", "minio-variables.json"
 
 
 class State(StrEnum):
@@ -50,6 +51,19 @@ def state_in(home: Path) -> State | None:
 def record_state(home: Path, state: str) -> None:
     if state_in(home) != state:
         replace_durably(home / _STATE_FILE, f"{state}\n")
+
+
+def variables_in(home: Path) -> dict[str, str] | None:
+    """The home's copy of MinIO's stored settings, under the names of its variables."""
+    with suppress(OSError, ValueError, AttributeError):
+        saved = json.loads((home / _VARIABLES_FILE).read_bytes())
+        return {name: value.strip() for name, value in saved.items()}
+    return None
+
+
+def record_variables(home: Path, variables: dict[str, str]) -> None:
+    if variables_in(home) != variables:
+        replace_durably(home / _VARIABLES_FILE, json.dumps(variables))
 
 
 def activity(drives: Iterable[str | Path]) -> list[int]:

@@ -98,7 +98,9 @@ class Intake:
         row, volume, report = self._row, self._volume, self.report
         self._progress("carrying over settings and identities")
         survey.note_leftovers(volume, report)
-        Configuration(volume).carry(Actor(self._tenant, ACTOR), report)
+        configuration = Configuration(volume)
+        self.totals.variables = configuration.variables()
+        configuration.carry(Actor(self._tenant, ACTOR), report)
         remote = Remote(id=row.id, access_key=config().cluster.access_key or "minioadmin")
         export = identities.read(volume, report)
         for _ in IdentityImporter(

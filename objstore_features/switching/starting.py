@@ -40,6 +40,8 @@ class Start:
         """Raises `Complaint` if the store must not serve."""
         row = MinioVolume.objects.first()
         _require_secret()
+        if row is not None and (variables := row.totals.get("variables")):
+            folders.record_variables(config().home, variables)
         is_read = row is not None and row.state != State.READING
         if row is not None and row.state == State.CONVERTED and not self.drives:
             folders.record_state(config().home, row.state)

@@ -5,7 +5,7 @@ from __future__ import annotations
 import os
 from collections.abc import Callable, Iterator
 from contextlib import contextmanager
-from dataclasses import asdict, dataclass
+from dataclasses import asdict, dataclass, field
 from pathlib import Path
 from uuid import UUID
 
@@ -54,6 +54,8 @@ class Totals:
     digest: str = "0"
     # What MinIO's shards take, with small objects at their full size: packs are compressed too.
     raw_bytes: int = 0
+    # MinIO's stored settings, which must outlive its drives and any one home.
+    variables: dict[str, str] = field(default_factory=dict)
 
     def __str__(self) -> str:
         amounts = f"{counted(self.versions, 'version')} ({size_text(self.size_bytes)})"

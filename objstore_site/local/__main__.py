@@ -16,7 +16,7 @@ from objstore_core.base.errors import ConfigurationError
 from objstore_core.base.settings.flags import read_flags, settings_parser
 from objstore_core.base.settings.sources import RawValue
 from objstore_site import locks
-from objstore_site.home import membership, remembered
+from objstore_site.home import membership, minio_settings, remembered
 from objstore_site.local.announcer import announce_refusal
 from objstore_site.startup.facts import Invocation
 from objstore_site.supervision.terminal import Terminal
@@ -32,7 +32,9 @@ def main(invocation: Invocation | None = None) -> int:
         flags, _ = read_flags(sys.argv[1:])
         apply_flags(flags)
         given = remembered.as_given(flags) if membership.read(config().home) else None
+        invocation = invocation or Invocation(chosen_settings=frozenset(config().explicit))
         membership.apply()
+        minio_settings.apply(invocation.chosen_settings)
         _default_empty_hosts()
         # Loaded here, where a package that is not installed can be named in a sentence.
         runner = importlib.import_module("objstore_site.local.runner")

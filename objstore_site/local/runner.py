@@ -20,7 +20,15 @@ from objstore_core.base.namespace import JOINED_FILE
 from objstore_core.base.readiness_codes import NotReady, ReadinessCode
 from objstore_core.base.tls import server_context
 from objstore_site.embedded.servers import LocalServers
-from objstore_site.home import ballast, credentials, last_run, membership, remembered, run_files
+from objstore_site.home import (
+    ballast,
+    credentials,
+    last_run,
+    membership,
+    minio_settings,
+    remembered,
+    run_files,
+)
 from objstore_site.home.directory import Home
 from objstore_site.home.drives import (
     drive_paths,
@@ -147,7 +155,8 @@ class Runner:
         self.terminal.note("database", "migrated; nodes, drives and access key registered")
         for notice in notices.read(self.home.path).values():
             self.terminal.complain(str(notice))
-        if remembered.follow_cluster(settings):
+        has_changed = remembered.follow_cluster(settings)
+        if minio_settings.apply(self._invocation.chosen_settings) or has_changed:
             self._plan_again()
         return facts
 
@@ -206,7 +215,7 @@ class Runner:
             terminal.say(shortage)
 
     def _plan_again(self) -> None:
-        """The cluster's settings have changed, and the fork server has loaded the old ones."""
+        """The stored settings have changed, and the fork server has loaded the old ones."""
         assert self.servers is not None
         assert self.plan is not None
         self.plan.fork_server.end()
@@ -215,7 +224,8 @@ class Runner:
         refuse_unusable_sftp(self.config)
         self.plan = Plan(self.config, self.home, self.servers.addresses())
         self.plan.fork_server.begin()
-        self.terminal.step("settings", "taken from the cluster")
+        source = "cluster" if membership.read(self.home.path) else "database"
+        self.terminal.step("settings", f"taken from the {source}")
 
     def _launch_background(self, waiting: list[Child]) -> None:
         assert self.plan is not None

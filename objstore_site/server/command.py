@@ -9,6 +9,7 @@ import re
 import shlex
 import sys
 from collections.abc import Callable, Mapping, Sequence
+from dataclasses import replace
 from importlib import import_module
 from pathlib import Path
 from typing import TYPE_CHECKING
@@ -130,10 +131,11 @@ def _configure(
     ours["OBJSTORE_HOME"] = RawValue(path_text(home), "the directory")
     is_filtered = _apply_own_flags(ours)
     apply_flags(switch.defaults(minio))
+    chosen = frozenset({*config().explicit, *variables.settings(minio)})
     apply_flags(_translate(arguments, minio) | ours)
     responsive = probe.responsive(drives)
     recorded = location.newest([home, *responsive])
-    invocation = _invocation(arguments, drives, recorded)
+    invocation = replace(_invocation(arguments, drives, recorded), chosen_settings=chosen)
     if listed:
         listed.configure(drives)
         if enter_volume is not None:

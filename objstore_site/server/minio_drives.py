@@ -3,7 +3,6 @@
 from __future__ import annotations
 
 import argparse
-import json
 import os
 import pickle
 import shutil
@@ -19,7 +18,7 @@ from typing import Any
 
 from objstore_core.base import clock
 from objstore_core.base.config import config
-from objstore_core.base.io.files import replace_durably, sync_directory
+from objstore_core.base.io.files import sync_directory
 from objstore_core.base.settings.sections import drive_reserve
 from objstore_core.base.settings.sources import RawValue
 from objstore_features.minio_config import variables
@@ -30,8 +29,6 @@ from objstore_site.home import contents, location
 from objstore_site.system.complaint import Complaint
 from storage_nodes.volumes import probe
 
-# MinIO's stored settings, as variables. They must outlive its drives.
-_VARIABLES_FILE = "minio-variables.json"
 _LEAST_RESERVE = 32 << 20
 
 
@@ -57,7 +54,7 @@ class Switch:
     def save(self, home: Path) -> None:
         if self.variables is not None and _variables_in([home]) is None:
             with suppress(OSError):  # the next start reads them again
-                replace_durably(home / _VARIABLES_FILE, json.dumps(self.variables))
+                folders.record_variables(home, self.variables)
 
 
 def enter(
@@ -142,11 +139,7 @@ def _has_store(directory: Path) -> bool:
 
 
 def _variables_in(homes: Sequence[Path]) -> dict[str, str] | None:
-    for home in homes:
-        with suppress(OSError, ValueError, AttributeError):
-            saved = json.loads((home / _VARIABLES_FILE).read_bytes())
-            return {name: value.strip() for name, value in saved.items()}
-    return None
+    return next((one for one in map(folders.variables_in, homes) if one is not None), None)
 
 
 def _set_aside(marked: Sequence[Path], homes: Sequence[Path], *, has_others: bool) -> None:

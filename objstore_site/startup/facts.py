@@ -24,6 +24,8 @@ class Invocation:
     # What the operator accepts of MinIO's volume.
     accepted_unreadable: int = 0
     ignores_minio_changes: bool = False
+    # The variables of the settings that were chosen, as opposed to any command's defaults.
+    chosen_settings: frozenset[str] = frozenset()
 
 
 @dataclass(frozen=True, kw_only=True)

@@ -2,6 +2,7 @@
 
 import shutil
 import threading
+from types import SimpleNamespace
 
 import pytest
 
@@ -18,8 +19,9 @@ from objstore_core.jobs.step import GiveUp, NotYet
 from objstore_core.tenants.models import AccessKey
 from objstore_features.minio_volume.keys import Key
 from objstore_features.replication.models import MinioVolume
+from objstore_features.switching import folders, service, starting
 from objstore_features.switching import reading as source_reading
-from objstore_features.switching import service
+from objstore_features.switching.configuration import Configuration
 from objstore_features.switching.starting import Start
 from objstore_site.status import minio_volume
 from tests.support import session
@@ -179,6 +181,18 @@ def test_a_finished_conversion_stays_finished_without_minios_folders(switch, dri
 
     found = service.describe()
     assert (found["state"], found["converted_bytes"]) == ("converted", found["size_bytes"])
+
+
+def test_a_new_home_gets_minios_settings_without_its_drives(switch, tmp_path, monkeypatch):
+    stored = {"MINIO_API_CORS_ALLOW_ORIGIN": "https://a.example"}
+    monkeypatch.setattr(Configuration, "variables", lambda _: stored)
+    switch()
+    MinioVolume.objects.update(state="converted")
+    monkeypatch.setattr(starting, "config", lambda: SimpleNamespace(home=tmp_path))
+
+    Start(drives=[], say=print, progress=print).run()
+
+    assert folders.variables_in(tmp_path) == stored
 
 
 def test_a_hung_drive_is_left_out_and_reported_once_it_is_back(switch, drives, monkeypatch):
