@@ -53,6 +53,13 @@ SELECT tiering ->> 'source', tiering ->> 'source_version', id, is_null,
        (SELECT name FROM bucket b WHERE b.id = bucket_id), key, size
   FROM version WHERE {releases.HAS_SOURCE} AND tiering ->> 'source' = ANY (%s)
 """
+_DELETED = f"""
+SELECT path FROM minio_release r WHERE path > %s GROUP BY path
+HAVING count(holder) = 0 AND NOT EXISTS (
+       SELECT FROM version
+        WHERE {releases.HAS_SOURCE} AND tiering ->> 'source' = r.path COLLATE "default")
+ ORDER BY path LIMIT {ROUND_KEYS}
+"""
 
 
 class _Holder(NamedTuple):
@@ -114,10 +121,11 @@ class _Conversion:
         row = self._row
         self._require_exclusive()
         removal.finish(self._volume, self._newest_ns)
+        yield from self._free_deleted()
         for keys in self._rounds():
             for _ in conversion_checks.until_reclaimed():
                 yield self._step()
-            yield from self._convert(keys)
+            yield from self._convert(keys, self._report)
             row.position = [os.fsencode(name).hex() for name in (keys[-1].bucket, keys[-1].name)]
             row.kept = asdict(self._report)
             row.save(update_fields=["position", "kept", "converted_bytes"])
@@ -129,6 +137,15 @@ class _Conversion:
         folders.record_state(config().home, row.state)
         if failed:
             raise GiveUp(f"{counted(failed, 'key')} could not be converted.")
+
+    def _free_deleted(self) -> Iterator[Step]:
+        """These keys need no copy, and on a full volume the others need their room."""
+        after = ""
+        while paths := [path for (path,) in moving.rows(_DELETED, after)]:
+            keys = [self._volume.key(*path.split("/", 1)) for path in paths]
+            yield from self._convert(keys, Report())  # the rounds report what stays
+            self._row.save(update_fields=["converted_bytes"])
+            after = paths[-1]
 
     def _step(self) -> Step:
         total = self._row.totals["size_bytes"]
@@ -169,7 +186,7 @@ class _Conversion:
         if keys:
             yield keys
 
-    def _convert(self, keys: list[Key]) -> Iterator[Step]:
+    def _convert(self, keys: list[Key], report: Report) -> Iterator[Step]:
         self._require_exclusive()
         by_path = {versions.path_of(key): key for key in keys if not versions.is_stray(key)}
         verdicts = {
@@ -202,7 +219,7 @@ class _Conversion:
         removal.remove(self._volume, done, self._newest_ns)
         self._row.converted_bytes += sum(one.size_bytes for key in done for one in key.versions)
         for path, (kind, why) in sorted(verdicts.items()):
-            self._report.add(kind, **survey.where_is(by_path[path]), detail=versions.printable(why))
+            report.add(kind, **survey.where_is(by_path[path]), detail=versions.printable(why))
 
     def _copy(
         self, readable: dict[tuple[str, str], Version]

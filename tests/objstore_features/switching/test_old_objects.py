@@ -195,6 +195,15 @@ def test_a_new_home_gets_minios_settings_without_its_drives(switch, tmp_path, mo
     assert folders.variables_in(tmp_path) == stored
 
 
+def test_deleting_any_old_object_makes_room_for_a_conversion(switch, drives, monkeypatch):
+    space = switch()
+    bridge.run(space.delete("kms/parts.txt"))
+    files = drives[0] / "plain/kms/parts.txt"
+    monkeypatch.setattr(conversion_checks, "room_bytes", lambda: 0 if files.exists() else 1 << 40)
+
+    assert convert(drives) == {"sse-c"}
+
+
 def test_a_hung_drive_is_left_out_and_reported_once_it_is_back(switch, drives, monkeypatch):
     def call(name, work, real=deadline.call, **options):
         if name == str(drives[0]):
