@@ -22,7 +22,7 @@ SELECT = $(or $(TESTS),--suite $(1) tests)
 PYTEST = $(PYTHON) -m pytest $(PYTEST_FLAGS) --timings build/timings/$@.jsonl $(ARGS)
 COVERAGE := $(PYTHON) -m coverage
 
-.PHONY: help venv venv-dev run run-regions run-cluster venv-test servers test test-system test-quick test-extended coverage lint types docs docs-serve format bench soak dist publish chaos damage-sweep host-campaign release-check cluster-test deploy-check pythons-test image-test compose-test systemd-test helm-test clients conformance swift-conformance fuzz lock clean
+.PHONY: help venv venv-dev run run-regions run-cluster venv-test servers test test-system test-quick test-extended coverage lint types docs docs-serve format bench soak dist publish chaos damage-sweep host-campaign life-campaign release-check cluster-test deploy-check pythons-test image-test compose-test systemd-test helm-test clients conformance swift-conformance fuzz lock clean
 
 help: ## List these commands
 	@awk 'BEGIN {FS = ":.*## "} /^[a-z-]+:.*## / {printf "  make %-14s %s\n", $$1, $$2}' $(MAKEFILE_LIST)
@@ -170,6 +170,10 @@ release-check: venv ## As root: run all that a release must pass, in parts; it r
 host-campaign: servers ## As root: wipe, roll back, fill, hang and damage one host of a cluster at a time
 	$(PYTHON) -c 'from objstore_site.embedded import programs; programs.etcd()'
 	unshare --mount --net $(PYTHON) -m tests.hosts $(ARGS)
+
+life-campaign: servers ## As root: one store from MinIO's volume to three hosts, with accidents; ARGS="--seed 2"
+	$(PYTHON) -m tests.life.programs
+	unshare --mount --net $(PYTHON) -m tests.life $(ARGS)
 
 damage-sweep: servers ## As root: damage each kind of file of a store in turn; needs btrfs-progs
 	@$(COMPILE)

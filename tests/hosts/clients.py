@@ -64,6 +64,10 @@ class Load:
         while not self._stopping.wait(pause_s):
             step()
 
+    def assert_running(self):
+        for thread in self._threads:
+            assert not thread.done(), thread.result()
+
     def stop(self):
         self._stopping.set()
         for thread in self._threads:

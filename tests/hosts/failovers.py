@@ -99,7 +99,14 @@ def main():
     root.chmod(0o755)
     print(f"Logs are in {root}, which is kept if the test fails.", flush=True)
     status = subprocess.call(
-        [*ISOLATED, sys.executable, "-m", "tests.hosts.failovers", f"--inside={root}", *sys.argv[1:]]
+        [
+            *ISOLATED,
+            sys.executable,
+            "-m",
+            "tests.hosts.failovers",
+            f"--inside={root}",
+            *sys.argv[1:],
+        ]
     )
     if not status and not options.keep:
         shutil.rmtree(root)

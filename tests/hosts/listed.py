@@ -17,8 +17,8 @@ from tests.support.local_store import wait_for
 
 
 class Disk:
-    def __init__(self, path):
-        self.path, self.image = path, path.with_suffix(".img")
+    def __init__(self, path, size="30G"):
+        self.path, self.image, self.size = path, path.with_suffix(".img"), size
         self.snapshot = path.with_suffix(".snapshot")
         path.mkdir(parents=True)
         self._format()
@@ -74,7 +74,7 @@ class Disk:
 
     def _format(self):
         self.image.unlink(missing_ok=True)
-        shell("mkfs.ext4", "-q", "-m0", "-Jsize=16", "-eremount-ro", self.image, "30G")
+        shell("mkfs.ext4", "-q", "-m0", "-Jsize=16", "-eremount-ro", self.image, self.size)
 
     def _mount(self):
         shell("mount", "-o", "loop,discard,noinit_itable", self.image, self.path)
@@ -83,19 +83,20 @@ class Disk:
 class Host:
     """It is only ever started with the same command. The first of its `disks` has the home."""
 
-    def __init__(self, root, name, ip, urls, has_system_disk):
+    disk_size = "30G"
+
+    def __init__(self, root, name, ip, urls, names):
         self.name, self.ip, self.log = name, ip, root / f"{name}.log"
-        names = ("system", "d1", "d2") if has_system_disk else ("d1", "d2")
-        self.disks = [Disk(root / name / one) for one in names]
+        self.disks = [Disk(root / name / one, self.disk_size) for one in names]
         self.home = self.disks[0].path / "objstore-home"
-        self._words = ["server", f"--address={name}:9000", f"--console-address={name}:9001", *urls]
-        self._process = None
+        self._words = ["server", f"--address={name}:9000", f"--console-address={name}:9001"]
+        self.volumes, self._process = urls, None
         self._environment = {
             "PATH": os.environ["PATH"],
             "MINIO_ROOT_USER": USER,
             "MINIO_ROOT_PASSWORD": PASSWORD,
             "CAMPAIGN_HOST": str(self.home),
-            **({"OBJSTORE_HOME": str(self.home)} if has_system_disk else {}),
+            **({"OBJSTORE_HOME": str(self.home)} if "system" in names else {}),
             "OBJSTORE_METRICS_HOST": name,
             "OBJSTORE_NODES_DESCRIPTORS": "false",  # separate machines could pass none
         }
@@ -109,7 +110,7 @@ class Host:
         if not self.is_running:
             with self.log.open("a") as log:
                 self._process = subprocess.Popen(
-                    [sys.executable, "manage.py", *self._words],
+                    [sys.executable, "manage.py", *self._words, *self.volumes],
                     env=self._environment,
                     stdout=log,
                     stderr=log,
@@ -117,11 +118,11 @@ class Host:
 
     def processes(self):
         """All inherit the home's name, apart from those that have changed their title."""
-        found = set()
+        found, names = set(), {str(self.home), self._environment["CAMPAIGN_HOST"]}
         for process in psutil.process_iter():
             with suppress(psutil.Error):
                 is_inside = Path(process.cwd()).is_relative_to(self.home)
-                if is_inside or str(self.home) in process.environ().values():
+                if is_inside or not names.isdisjoint(process.environ().values()):
                     found |= {process, *process.children(recursive=True)}
         return found
 
@@ -161,9 +162,8 @@ class Cluster:
     def __init__(self, root, has_system_disk=True):
         names, self._names_file = ("h1", "h2", "h3"), root / "hosts"
         urls = [f"http://{name}{root}/{name}/d{{1...2}}" for name in names]
-        self.hosts = [
-            Host(root, name, f"127.0.2.{name[1]}", urls, has_system_disk) for name in names
-        ]
+        disks = ("system", "d1", "d2") if has_system_disk else ("d1", "d2")
+        self.hosts = [Host(root, name, f"127.0.2.{name[1]}", urls, disks) for name in names]
         self.publish_names()
         shell("mount", "--bind", self._names_file, "/etc/hosts")
         shell("ip", "link", "set", "lo", "up")

@@ -63,6 +63,7 @@ def all_parts() -> list[Part]:
         *chaos_parts(_chaos_cases()),
         *damage_parts(),
         *host_parts(),
+        *life_parts(),
     ]
 
 
@@ -82,6 +83,13 @@ def host_parts() -> Iterator[Part]:
         yield Part(f"hosts-{number}", command, runs_pytest=False)
     command = ["make", "host-campaign", "ARGS=--home-on-drive --seed 1 --slice 1/3"]
     yield Part("hosts-4", command, runs_pytest=False)
+
+
+def life_parts() -> Iterator[Part]:
+    """Yield one life of a store for each of ten seeds."""
+    for seed in range(1, 11):
+        command = ["make", "life-campaign", f"ARGS=--seed {seed}"]
+        yield Part(f"life-{seed}", command, runs_pytest=False)
 
 
 def pytest_parts() -> list[Part]:

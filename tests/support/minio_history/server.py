@@ -58,7 +58,9 @@ class Endpoint:
         self.s3.meta.events.register("before-sign.s3", _add_md5)
 
     def admin(self, call, document=None, *, encrypted=False, method="PUT", **query):
-        body = b"" if document is None else json.dumps(document).encode()
+        body = b"" if document is None else document
+        if not isinstance(body, bytes):
+            body = json.dumps(body).encode()
         if encrypted:
             body = minio_payload.encrypt(body, ROOT[1], minio_payload.PBKDF2_AES_GCM)
         return self.request(method, f"/minio/admin/v3/{call}?{urlencode(query)}", body)
@@ -82,9 +84,13 @@ class Endpoint:
 
 @contextmanager
 def running(release, home, *pools, tls=False, port=None, wait=True, **variables):
-    """Serves `pools`, which are MinIO's arguments. A variable that is None is left unset."""
-    prefix = INSTALLED / f"minio-{release.replace('.', '-')}"
-    if failure := programs.fetch(prefix, [f"minio-server {release}.*"]):
+    """Serves `pools`, which are MinIO's arguments. A variable that is None is left unset.
+
+    Without a release, it is the newest.
+    """
+    prefix = INSTALLED / f"minio-{(release or 'server').replace('.', '-')}"
+    package = f"minio-server {release}.*" if release else "minio-server"
+    if failure := programs.fetch(prefix, [package]):
         pytest.skip(f"NOT TESTED: conda-forge gave no MinIO {release}: {failure}")
     certificates = home / ("tls" if tls else "no-tls")
     certificates.mkdir(parents=True, exist_ok=True)

@@ -1,0 +1,10 @@
+"""Fetches the servers that a life needs, before it loses the network."""
+
+import sys
+
+from benchmarks.peers import INSTALLED
+from objstore_site.embedded import programs
+
+if __name__ == "__main__":
+    programs.etcd()
+    sys.exit(programs.fetch(INSTALLED / "minio-server", ["minio-server"]) or None)
