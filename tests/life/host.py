@@ -16,7 +16,7 @@ from tests.support.minio import ROOT_VARIABLES
 from tests.support.minio_history.server import SECRET_KEY
 
 WITHIN_S = 480
-_STARTED = re.compile("objstore is ready|The store takes no writes")
+_STARTED = re.compile("(objstore|This host) is ready|The store takes no writes")
 _DEATH = re.compile(r".*(?:\bdied\b|did not stop in time|Traceback).*")
 
 
