@@ -219,6 +219,11 @@ class Runner:
         assert self.servers is not None
         assert self.plan is not None
         self.plan.fork_server.end()
+        origins = current_config().s3.default_cors_origins
+        if origins != self.config.s3.default_cors_origins:
+            self.terminal.say(
+                f"As in MinIO, buckets without CORS rules allow {', '.join(origins)}."
+            )
         self.config = replace(current_config(), cluster=self.config.cluster)
         refuse_unusable_settings(self.config)
         refuse_unusable_sftp(self.config)
