@@ -206,6 +206,7 @@ CELERY_TASK_STORE_EAGER_RESULT = False
 CELERY_TASK_SERIALIZER = "json"
 CELERY_ACCEPT_CONTENT = ["json"]
 CELERY_WORKER_AUTOSCALER = "workers.runtime.scaling:PoolScaler"
+CELERY_WORKER_CONSUMER = "workers.runtime.consumer:ReconnectingConsumer"
 # After a reconnect, Celery would prefetch only for the present processes, so no pool could grow.
 CELERY_WORKER_ENABLE_PREFETCH_COUNT_REDUCTION = False
 CELERY_WORKER_PREFETCH_MULTIPLIER = 1
