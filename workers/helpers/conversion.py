@@ -75,8 +75,10 @@ class _Holder(NamedTuple):
 
 
 def run(scrub: Scrub) -> Iterator[Step]:
-    row = MinioVolume.objects.filter(state=State.CONVERTING).first()
-    if row is None:
+    row = MinioVolume.objects.first()
+    if row is not None and row.state == State.CONVERTED:
+        return  # a start or a command queued it again while it ran
+    if row is None or row.state != State.CONVERTING:
         raise GiveUp("No conversion was requested with `objstore volume convert`.")
     releases.install()
     if row.problem and not releases.is_any_needed():

@@ -179,6 +179,7 @@ def test_a_finished_conversion_stays_finished_without_minios_folders(switch, dri
     with pytest.raises(InvalidRequest, match="is converted"):
         service.convert(actor="test")
 
+    assert list(conversion.run(None)) == []  # its job may have been queued twice
     found = service.describe()
     assert (found["state"], found["converted_bytes"]) == ("converted", found["size_bytes"])
 
