@@ -95,13 +95,15 @@ class Host(listed.Host):
         assert status == 0, f"{words}: {output}"
         return output
 
-    def paste(self, line):
+    def paste(self, line, refusal=None):
         """It must work, or name a command that does. A report of problems exits with 3."""
         print(f"  $ {line}", flush=True)
         status, output = self.run(line)
         if status == 1 and (others := [one for one in commands_in(output) if one != line]):
             status, output = self.run(others[0])
-        assert status in (0, 3), f"The advice `{line}` does not work: {output}"
+        assert status in (0, 3) or (refusal and refusal in output), (
+            f"The advice `{line}` does not work: {output}"
+        )
         return output
 
     def problems(self):

@@ -69,7 +69,9 @@ class Life:
         host.wait(self._tier_files, "the transition")
 
     def convert(self):
-        self.host.paste(self._advice("minio-unconverted"))
+        """A full store may ask for room first. `converted` then pastes the command again."""
+        refusal = "would not fit" if self._is_full else None
+        self.host.paste(self._advice("minio-unconverted"), refusal)
 
     def converted(self):
         self._done.add("converted")
