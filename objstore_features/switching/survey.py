@@ -54,6 +54,7 @@ class Totals:
     digest: str = "0"
     # What MinIO's shards take, with small objects at their full size: packs are compressed too.
     raw_bytes: int = 0
+    least_parity: int | None = None
     # MinIO's stored settings, which must outlive its drives and any one home.
     variables: dict[str, str] = field(default_factory=dict)
 
@@ -79,6 +80,9 @@ class Totals:
             self.size_bytes += one.columns["size"]
             self.newest_ns = max(self.newest_ns, one.modified_ns)
         self.raw_bytes += sum(map(_raw_bytes, key.versions))
+        for parity in (one.parity_shards for one in key.versions if one.size_bytes):
+            if self.least_parity is None or parity < self.least_parity:
+                self.least_parity = parity
         self.versions += len(described.versions)
         self.unreadable += len(described.unreadable)
         self.include(versions.digest_of(key))

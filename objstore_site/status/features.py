@@ -30,6 +30,14 @@ def problems() -> list[Problem]:
     return [*_forecast(), *_jobs(), *_replication(), *_outside(), *_cells(), *_minio()]
 
 
+def spare_minio_drives() -> int | None:
+    """How many drives the data in MinIO's files can lose, if the store has any."""
+    spare: int | None = None
+    if row := MinioVolume.objects.first():
+        spare = import_module("objstore_site.status.minio_volume").spare_drives(row)
+    return spare
+
+
 def _warning(code: str, text: str, fix: str = "", subject: str = "") -> Problem:
     return Problem(State.WARNING, text, fix, code, subject)
 

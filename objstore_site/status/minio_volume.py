@@ -40,9 +40,19 @@ def problems(row: MinioVolume) -> Iterator[Problem]:
         yield Problem(State.WARNING, text, "", "minio-left-out")
 
 
+def spare_drives(row: MinioVolume) -> int | None:
+    """How many more drives the unconverted data can lose. None if there is no such data."""
+    parity = row.totals.get("least_parity")
+    if parity is None or row.state == folders.State.CONVERTED or not releases.is_any_needed():
+        return None
+    return max(0, int(parity) - row.drive_count + len(service.present_activity(row)))
+
+
 def _until_converted(row: MinioVolume) -> Iterator[Problem]:
     activity = service.present_activity(row)
     text = "The data in MinIO's files is not repaired, and deleting it frees no space."
+    if row.totals.get("least_parity") == 0:
+        text += " It has no redundancy, however many drives the store has."
     if row.state == folders.State.SERVING:
         yield Problem(State.WARNING, text, _CONVERT, "minio-unconverted")
         if not set(activity) <= set(row.activity):

@@ -18,7 +18,7 @@ from objstore_site import locks
 from objstore_site.home import membership, record
 from objstore_site.keys import nodes as key_nodes
 from objstore_site.processes import listeners, readiness, safety
-from objstore_site.status import records
+from objstore_site.status import features, records
 from objstore_site.status.keys import add_keys
 from objstore_site.status.report import Problem, Report, State
 from objstore_site.status.storage import add_storage
@@ -132,6 +132,7 @@ def _add_cluster(report: Report, config: Config, may_scan: bool) -> Problem | No
             cursor.execute(f"SET LOCAL lock_timeout = '{_TIMEOUT_S}s'")
             cluster = cluster_status.status(may_scan=may_scan)
         records.add_service(report, config, cluster)
+        spare = features.spare_minio_drives()
     except ProgrammingError:
         text = "The database is not prepared for this release."
         return Problem(
@@ -148,6 +149,8 @@ def _add_cluster(report: Report, config: Config, may_scan: bool) -> Problem | No
     secret = keyfile.load(config.nodes.key_file).secret
     serving = asyncio.run(_serving_drives(cluster["nodes"], secret))
     add_storage(report, cluster, serving)
+    if report.survives and spare is not None:
+        report.survives = {unit: min(count, spare) for unit, count in report.survives.items()}
     try:
         if membership.read(config.home):
             down = {node["name"] for node in cluster["nodes"]} - serving.keys()

@@ -214,6 +214,8 @@ class Life:
             tolerated |= {"store-full", "drive-full", "disk-low", "database-disk-low"}
             tolerated |= {"gateway-not-ready", "segments-degraded"}
         self.host.follow_advice(tolerated)
+        if self._drives == 1 and "convert" not in self._done:
+            assert self.host.ask("status")["survives"]["disks"] == 0, "MinIO's files have no copy"
 
     def _advice(self, *codes):
         """The first command in the latest notification of such a problem."""

@@ -23,7 +23,7 @@ from objstore_features.switching import folders, service, starting
 from objstore_features.switching import reading as source_reading
 from objstore_features.switching.configuration import Configuration
 from objstore_features.switching.starting import Start
-from objstore_site.status import minio_volume
+from objstore_site.status import features, minio_volume
 from tests.support import session
 from tests.support.minio_history.server import SECRET_KEY
 from tests.support.namespace import Namespace, acting, drained, new_tenant, store_in_memory
@@ -203,6 +203,17 @@ def test_deleting_any_old_object_makes_room_for_a_conversion(switch, drives, mon
     monkeypatch.setattr(conversion_checks, "room_bytes", lambda: 0 if files.exists() else 1 << 40)
 
     assert convert(drives) == {"sse-c"}
+
+
+def test_status_counts_only_the_redundancy_that_minios_files_have(switch, drives):
+    switch()
+    assert features.spare_minio_drives() == 2
+
+    shutil.rmtree(drives[0])
+    assert features.spare_minio_drives() == 1
+
+    MinioVolume.objects.update(state="converted")
+    assert features.spare_minio_drives() is None
 
 
 def test_a_hung_drive_is_left_out_and_reported_once_it_is_back(switch, drives, monkeypatch):
