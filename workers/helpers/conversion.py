@@ -144,7 +144,7 @@ class _Conversion:
         """These keys need no copy, and on a full volume the others need their room."""
         after = ""
         while paths := [path for (path,) in moving.rows(_DELETED, after)]:
-            keys = [self._volume.key(*path.split("/", 1)) for path in paths]
+            keys = [in_time(self._volume.key, *path.split("/", 1)) for path in paths]
             yield from self._convert(keys, Report())  # the rounds report what stays
             self._row.save(update_fields=["converted_bytes"])
             after = paths[-1]
