@@ -21,6 +21,7 @@ _UNCODED_DAMAGE = re.compile(
     r'|subdirectory "base/\d+" is missing|could not open critical system index'
     "|catalog is missing|could not find pg_class tuple|checksum mismatch for replication slot"
     "|could not read from (WAL|log) segment .*: Input/output error"
+    "|mergejoin input data is out of order"  # an index leads to the successors of lost rows
 )
 _UNCODED_ENVIRONMENT = re.compile(
     "Permission denied|No space left|Read-only file|Too many open|quota exceeded"
@@ -52,3 +53,9 @@ def is_suspicious(sqlstate: str, message: str) -> bool:
     is_unexplained = sqlstate.startswith(_UNEXPLAINED) and sqlstate != _NOT_PERMITTED
     is_unexplained = is_unexplained and not _UNCODED_ENVIRONMENT.search(message)
     return is_unexplained or is_damage(sqlstate, message)
+
+
+def is_contradiction(sqlstate: str, message: str) -> bool:
+    """Whether a read met an internal error or a duplicate row. A schema change can do that once."""
+    is_explained = _UNCODED_ENVIRONMENT.search(message) or "memory" in message
+    return sqlstate in ("XX000", "21000") and not is_explained

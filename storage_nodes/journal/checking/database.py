@@ -5,13 +5,16 @@ from __future__ import annotations
 import logging
 import time
 from collections.abc import Callable, Iterator, Sequence
-from contextlib import ExitStack, closing
+from contextlib import ExitStack, closing, nullcontext
 from dataclasses import dataclass, field
 from uuid import UUID
+
+import psycopg
 
 from objstore_core.base.config import config
 from objstore_core.base.db import conninfo
 from objstore_core.base.db.conninfo import Connection
+from objstore_core.base.db.damage import DatabaseDamaged, is_contradiction
 from objstore_core.jobs.step import NotYet
 from storage_nodes.journal import queries
 from storage_nodes.journal.checking import copies, derived, findings, pages
@@ -26,6 +29,7 @@ log = logging.getLogger(__name__)
 Pace = Callable[[], None]
 
 _LOOK_EVERY_S = 5.0
+_ATTEMPTS = 3
 IS_IN_THE_WAY = """
 SELECT FROM pg_locks WHERE locktype = 'advisory' AND objid = x'0B7EC7'::integer
    AND pg_backend_pid() = ANY (pg_blocking_pids(pid))
@@ -77,9 +81,19 @@ def check(
 
     Without `repair`, nothing is corrected or recorded.
     """
+    with findings.recording() if repair else nullcontext():
+        for _ in range(_ATTEMPTS):
+            try:
+                return _check(source, pace, repair=repair, with_pages=with_pages)
+            except psycopg.Error as error:
+                message = error.diag.message_primary or str(error)
+                if not is_contradiction(error.sqlstate or "", message):
+                    raise
+        raise DatabaseDamaged(f"PostgreSQL reports: {message}.")
+
+
+def _check(source: Source, pace: Pace, *, repair: bool, with_pages: bool) -> Outcome:
     with ExitStack() as stack:
-        if repair:
-            stack.enter_context(findings.recording())
         writer, outcome = stack.enter_context(connect()), Outcome()
         writer.execute(_ANNOUNCE)
         while writer.execute(_LOCK).fetchone() != (True,):

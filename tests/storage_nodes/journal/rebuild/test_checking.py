@@ -1,9 +1,10 @@
 """The database is compared with the journal, and each is renewed only from an intact other."""
 
 from contextlib import contextmanager
+from unittest.mock import Mock
 
 import pytest
-from psycopg.errors import DataCorrupted
+from psycopg.errors import DataCorrupted, DiskFull, InternalError_
 
 from buckets.models import BucketDocument
 from objects.maintenance import missing_rows, rewrite
@@ -55,6 +56,20 @@ def test_an_intact_database_passes_also_when_the_changes_exceed_memory(source, m
     outcome = scrub()
 
     assert (outcome.repairs, outcome.journal_problem) == ([], "")
+
+
+def test_only_an_internal_error_that_recurs_is_damage(space, monkeypatch):
+    unknown = InternalError_("something that no list has")
+    errors = [DiskFull("full"), unknown, None, unknown, unknown, unknown]
+    monkeypatch.setattr(database.derived, "require_unjournaled", Mock(side_effect=errors))
+
+    with pytest.raises(DiskFull):
+        scrub()
+    assert scrub().repairs == []
+    assert not statements.one("SELECT metadata_is_damaged()")
+    with pytest.raises(DatabaseDamaged, match="no list has"):
+        scrub()
+    assert statements.one("SELECT metadata_is_damaged()")
 
 
 def test_each_difference_holds_collection_until_it_is_repaired(space):
