@@ -11,7 +11,7 @@ from objstore_core.base.errors import BackupDamaged
 from objstore_features.backup import catalog, names
 from objstore_features.backup.destinations.base import Check, Destination
 from objstore_features.backup.postgres import recovery
-from storage_nodes.journal.checking import pages
+from storage_nodes.journal.checking import derived, pages
 
 
 def run(
@@ -56,6 +56,9 @@ def _require_intact(connection: Connection, check: Check) -> None:
     """What can be repaired in this copy is repaired after a real restore too."""
     try:
         pages.verify(connection, pace=check)
+        # Intact pages can still lack rows. The backups of earlier releases have no ledger.
+        if connection.execute("SELECT to_regclass('segment_account')").fetchone() != (None,):
+            derived.require_ledger(connection)
     except DatabaseDamaged as error:
         raise BackupDamaged(f"The database in the backup is damaged. {error}") from None
 

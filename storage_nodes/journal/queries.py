@@ -75,12 +75,15 @@ WITH stop AS (
           ORDER BY xid, id OFFSET %(most)s - 1 LIMIT 1),
         %(horizon)s::text::xid8) AS xid
 )
-SELECT xid::text::bigint, id, json_build_object(
+SELECT DISTINCT ON (1, 2) xid::text::bigint, id, json_build_object(
     'kind', kind, 'at', at, 'bucket', bucket_id, 'key', key, 'seq', seq, 'body', body)::text
 FROM change
 WHERE (xid, id) > (%(xid)s::text::xid8, %(id)s)
   AND xid < %(horizon)s::text::xid8 AND xid <= (SELECT xid FROM stop)
-ORDER BY xid, id
+  -- The index entries of lost rows lead to later ones, which must not come twice or too early.
+  AND ((xid, id) > (%(xid)s::text::xid8, %(id)s)
+       AND xid < %(horizon)s::text::xid8 AND xid <= (SELECT xid FROM stop)) IS TRUE
+ORDER BY 1, 2
 """
 SEQUENCES = """
 SELECT jsonb_build_object(

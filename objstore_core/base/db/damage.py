@@ -29,7 +29,7 @@ _UNCODED_ENVIRONMENT = re.compile(
     "|could not (open|read|seek|stat) .*: (?!No such file|Input/output|read |Structure|Bad mess)"
 )
 # Errors of these classes cannot come from reading an intact database with a correct statement.
-_UNEXPLAINED = ("XX", "58", "42", "22", "23", "3F")
+_UNEXPLAINED = ("XX", "58", "42", "21", "22", "23", "3F")
 _NOT_PERMITTED = "42501"
 
 

@@ -5,7 +5,7 @@ from __future__ import annotations
 import logging
 import time
 from collections.abc import Callable, Iterator, Sequence
-from contextlib import ExitStack, closing, nullcontext
+from contextlib import ExitStack, closing
 from dataclasses import dataclass, field
 from uuid import UUID
 
@@ -29,7 +29,7 @@ log = logging.getLogger(__name__)
 Pace = Callable[[], None]
 
 _LOOK_EVERY_S = 5.0
-_ATTEMPTS = 3
+_PAUSES_S = (0, 0.1, 1)
 IS_IN_THE_WAY = """
 SELECT FROM pg_locks WHERE locktype = 'advisory' AND objid = x'0B7EC7'::integer
    AND pg_backend_pid() = ANY (pg_blocking_pids(pid))
@@ -81,19 +81,9 @@ def check(
 
     Without `repair`, nothing is corrected or recorded.
     """
-    with findings.recording() if repair else nullcontext():
-        for _ in range(_ATTEMPTS):
-            try:
-                return _check(source, pace, repair=repair, with_pages=with_pages)
-            except psycopg.Error as error:
-                message = error.diag.message_primary or str(error)
-                if not is_contradiction(error.sqlstate or "", message):
-                    raise
-        raise DatabaseDamaged(f"PostgreSQL reports: {message}.")
-
-
-def _check(source: Source, pace: Pace, *, repair: bool, with_pages: bool) -> Outcome:
     with ExitStack() as stack:
+        if repair:
+            stack.enter_context(findings.recording())
         writer, outcome = stack.enter_context(connect()), Outcome()
         writer.execute(_ANNOUNCE)
         while writer.execute(_LOCK).fetchone() != (True,):
@@ -102,12 +92,7 @@ def _check(source: Source, pace: Pace, *, repair: bool, with_pages: bool) -> Out
         began = time.monotonic()
         if with_pages:
             outcome.repairs += pages.verify(writer, repair=repair, pace=pace)
-        snapshot = stack.enter_context(closing(CheckedSnapshot(source, pace)))
-        if isinstance(snapshot.journal_problem, JournalUnreachable):
-            raise snapshot.journal_problem
-        for _ in snapshot.rows():
-            pass
-        derived.require_unjournaled(snapshot.view)
+        snapshot = stack.enter_context(closing(_compared(source, pace, is_whole_check=True)))
         if snapshot.journal_problem:
             findings.raise_recorded(writer)  # only the journal can refute that
             outcome.journal_problem = str(snapshot.journal_problem)
@@ -125,6 +110,28 @@ def _check(source: Source, pace: Pace, *, repair: bool, with_pages: bool) -> Out
                 renew_journal(writer)
             report_repairs(writer, outcome.repairs)
         return outcome
+
+
+def _compared(source: Source, pace: Pace, *, is_whole_check: bool) -> CheckedSnapshot:
+    """An open snapshot whose rows have passed. An internal error that recurs is damage."""
+    for pause_s in _PAUSES_S:
+        time.sleep(pause_s)
+        try:
+            with ExitStack() as on_failure:
+                snapshot = on_failure.enter_context(closing(CheckedSnapshot(source, pace)))
+                if is_whole_check and isinstance(snapshot.journal_problem, JournalUnreachable):
+                    raise snapshot.journal_problem
+                for _ in snapshot.rows():
+                    pass
+                if is_whole_check:
+                    derived.require_unjournaled(snapshot.view)
+                on_failure.pop_all()
+                return snapshot
+        except psycopg.Error as error:
+            message = error.diag.message_primary or str(error)
+            if not is_contradiction(error.sqlstate or "", message):
+                raise
+    raise DatabaseDamaged(f"PostgreSQL reports: {message}.")
 
 
 def _repeat_missed_deletes(view: Connection, writer: Connection, pace: Pace) -> list[str]:
@@ -228,6 +235,4 @@ def require_intact(source: Source) -> None:
     with findings.recording(), connect() as writer:
         findings.raise_recorded(writer)
         pages.verify(writer)
-        with closing(CheckedSnapshot(source, lambda: None)) as snapshot:
-            for _ in snapshot.rows():
-                pass
+        _compared(source, lambda: None, is_whole_check=False).close()

@@ -12,7 +12,7 @@ from typing import NamedTuple
 import psycopg
 
 from objstore_core.base.db.conninfo import Connection
-from objstore_core.base.db.damage import DatabaseDamaged, is_damage
+from objstore_core.base.db.damage import DatabaseDamaged, is_contradiction, is_damage
 from objstore_core.django_helpers import statements
 from objstore_core.jobs.step import NotYet
 from storage_nodes.formats.shard_name import JournalName
@@ -67,8 +67,10 @@ def write(known: queries.State, here: Storage, drives: Sequence[int], pace: Pace
                 snapshot.settle(writer)
                 return written
     except (DatabaseDamaged, psycopg.Error) as error:
-        if isinstance(error, psycopg.Error) and not is_damage(error.sqlstate or "", str(error)):
-            raise
+        if isinstance(error, psycopg.Error):
+            reported = error.sqlstate or "", str(error)
+            if not (is_damage(*reported) or is_contradiction(*reported)):
+                raise
         # The whole check decides, because a damaged index would look the same.
         statements.rows("SELECT metadata_suspect()")
         raise NotYet(f"the database may be damaged: {error}", after_s=_AGAIN_AFTER_S) from error

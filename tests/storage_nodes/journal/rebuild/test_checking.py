@@ -10,9 +10,10 @@ from buckets.models import BucketDocument
 from objects.maintenance import missing_rows, rewrite
 from objects.services.versions.rename import rename
 from objstore_core.base.db.damage import DatabaseDamaged, WrongAnswers
-from objstore_core.base.errors import InternalError, OperationAborted
+from objstore_core.base.errors import BackupDamaged, InternalError, OperationAborted
 from objstore_core.django_helpers import statements
 from objstore_core.jobs.step import NotYet
+from objstore_features.backup import restore_test
 from objstore_site.hosts import consolidation
 from storage_nodes.cluster import holds
 from storage_nodes.journal import queries
@@ -70,6 +71,13 @@ def test_only_an_internal_error_that_recurs_is_damage(space, monkeypatch):
     with pytest.raises(DatabaseDamaged, match="no list has"):
         scrub()
     assert statements.one("SELECT metadata_is_damaged()")
+
+
+def test_a_backup_with_intact_pages_but_lost_extents_fails_its_restore_test(space):
+    with database.connect() as restored:
+        restore_test._require_intact(restored, lambda: None)
+        with damaged("extent", "DELETE FROM extent"), pytest.raises(BackupDamaged, match="extent"):
+            restore_test._require_intact(restored, lambda: None)
 
 
 def test_each_difference_holds_collection_until_it_is_repaired(space):
