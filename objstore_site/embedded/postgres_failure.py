@@ -4,6 +4,7 @@ from __future__ import annotations
 
 import re
 import shutil
+from contextlib import suppress
 from pathlib import Path
 
 import psutil
@@ -20,6 +21,11 @@ _BAD_SETTING = "22023"
 _LOST_CATALOG_ROWS = ('role "objstore" does not exist', 'database "postgres" does not exist')
 _MAX_NEW_BYTES = 256 << 10
 LOCK_FILE_EXISTS, _CANNOT_CONNECT_NOW = "F0001", "57P03"
+_LINE_START = r"\S+ \S+ \S+ \[\d+\] \w{5} "
+_STARTED = re.compile(_LINE_START + "LOG:  starting PostgreSQL")
+_BAD_BACKUP_PAGE = re.compile(
+    _LINE_START + r'WARNING:  checksum verification failed in file "\./base/(\d+)/'
+)
 
 
 def error_for(sqlstate: str, message: str) -> RuntimeError:
@@ -123,3 +129,18 @@ def _lock_file(data: Path) -> list[bytes]:
         return (data / "postmaster.pid").read_bytes().split()
     except FileNotFoundError:
         return []
+
+
+def databases_that_failed_a_backup(log: Path) -> list[int]:
+    """The ids of those in which a base backup has met a bad page since the server started.
+
+    `pg_stat_database` does not count a file that has only one.
+    """
+    found: set[int] = set()
+    with suppress(OSError), log.open(errors="replace") as lines:
+        for line in lines:
+            if _STARTED.match(line):
+                found.clear()
+            elif page := _BAD_BACKUP_PAGE.match(line):
+                found.add(int(page[1]))
+    return sorted(found)

@@ -24,7 +24,8 @@ SMALL_TABLE_BYTES = 2 << 20
 # The store keeps nothing in these, but their damage fails every backup.
 _BAD_NEIGHBOURS = """
 SELECT datname FROM pg_stat_database
- WHERE datname IN ('postgres', 'template0', 'template1') AND checksum_failures > 0
+ WHERE datname IN ('postgres', 'template0', 'template1')
+   AND (checksum_failures > 0 OR datid = ANY (%s::oid[]))
 """
 
 
@@ -40,8 +41,8 @@ def check_pages(facts: Facts, say: Callable[[str], None]) -> Facts:
         limit = None if is_whole else SMALL_TABLE_BYTES
         for line in (repairs := pages.verify(connection, max_table_bytes=limit)):
             say(line)
-        for (name,) in connection.execute(_BAD_NEIGHBOURS) if facts.can_replace_database else ():
-            raise DatabaseDamaged(f"A page of the server's database {name} fails its checksum.")
+        if facts.can_replace_database:
+            _check_neighbours(connection, facts)
         database.report_repairs(connection, repairs)
         if facts.home.is_running and (repairs or signal.exists()):
             # Writes may have trusted the index, and only the journal reveals an outdated row.
@@ -59,6 +60,13 @@ def check_rows(facts: Facts, say: Callable[[str], None]) -> None:
         for line in database.check(Directories(directories), with_pages=False).repairs:
             say(line)
         database.queue_scrub_for_bad_copies(Directories(directories))
+
+
+def _check_neighbours(connection: Connection, facts: Facts) -> None:
+    log = Home(facts.home.path).logs / "postgresql.log"
+    logged = postgres_failure.databases_that_failed_a_backup(log) if facts.home.is_running else []
+    for (name,) in connection.execute(_BAD_NEIGHBOURS, [logged]):
+        raise DatabaseDamaged(f"A page of the server's database {name} fails its checksum.")
 
 
 def _is_small(connection: Connection) -> bool:

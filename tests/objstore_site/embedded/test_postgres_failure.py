@@ -57,3 +57,15 @@ def test_only_an_unexplained_error_of_postgresql_may_be_damage(cause, expected):
     error.__cause__ = cause
 
     assert postgres_failure.may_be_damage(error) == expected
+
+
+def test_only_this_servers_own_warnings_name_a_database_with_a_bad_page(tmp_path):
+    log, prefix = tmp_path / "log", "2026-03-01 10:00:00.123 UTC [7] 01000 "
+    warning = prefix + 'WARNING:  checksum verification failed in file "./base/{}/2602", block 2\n'
+    assert postgres_failure.databases_that_failed_a_backup(log) == []
+
+    started = f"{prefix}LOG:  starting PostgreSQL 16.4\n"
+    quoted = f"{prefix}STATEMENT:  {warning.format(5)}\t{warning.format(5)}"
+    log.write_text(warning.format(1) + started + warning.format(4) + quoted)
+
+    assert postgres_failure.databases_that_failed_a_backup(log) == [4]
