@@ -22,7 +22,8 @@ def prose(page):
 
 def anchors(page):
     headings = re.findall(r"^#+ (.*)$", prose(page), re.M)
-    return {re.sub(r"[^\w -]", "", heading.lower()).replace(" ", "-") for heading in headings}
+    slugs = {re.sub(r"[^\w -]", "", heading.lower()).replace(" ", "-") for heading in headings}
+    return slugs | set(re.findall(r'<a id="([^"]+)">', prose(page)))
 
 
 def test_relative_links_lead_to_a_file_and_heading(page):
