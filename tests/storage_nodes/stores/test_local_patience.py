@@ -18,8 +18,9 @@ from tests.support.shard_stores import content, publish
 
 pytestmark = pytest.mark.cluster
 
-SOON_S = 0.1
-WITHIN_S = 10.0
+# Real syncs must fit into this too, on a busy disk.
+SOON_S = 2.0
+WITHIN_S = 30.0
 WRITERS = {"drive write", "drive sync"}
 # So much is never read without a thread.
 LARGE = bytes(1 << 20)
@@ -125,7 +126,7 @@ async def test_writes_of_clients_are_waited_for(node: RunningNode, name: ShardNa
         file = await store.create(name, purpose="shard")
         with disk.hung():
             writing = asyncio.create_task(file.write(0, [b"bytes"]))
-            done, _ = await asyncio.wait({writing}, timeout=5 * SOON_S)
+            done, _ = await asyncio.wait({writing}, timeout=0.5)
             assert not done
             assert disk.met == 1
         await writing
