@@ -4,11 +4,12 @@ from __future__ import annotations
 
 import ctypes
 import os
+import re
 import struct
-from contextlib import suppress
 from pathlib import Path
 
-from storage_nodes.volumes import block_devices, mounts
+from storage_nodes.volumes import block_devices, hardware_ids, mounts
+from storage_nodes.volumes.hardware_ids import attributes
 
 # An attribute that the file system does not have, or does not keep stable, is left out.
 # It can have several values, one on each line.
@@ -17,10 +18,13 @@ Fingerprint = dict[str, str]
 _AT_FDCWD, _STATX_BTIME, _BTIME_OFFSET = -100, 0x800, 80
 _LOCAL = {"ext2", "ext3", "ext4", "xfs", "btrfs", "zfs", "bcachefs", "f2fs", "tmpfs"}
 _OF_FILES = {"kind", "birth", "inode", "file_system"}
-# Other kinds of WWID may only say in which slot a virtual disk is, or depend on the kernel.
-_UNIQUE_WWIDS = ("naa.", "eui.", "uuid.")
-# These keep a virtual machine's UUID in its configuration.
-_HYPERVISORS = ("QEMU", "VMware")
+# Where both sides know an attribute, these weaker ones are not compared.
+_OVERRIDES = {
+    "wwids": {"serials", "drivers", "machine", "adapters"},
+    "serials": {"drivers", "machine", "adapters"},
+    "machine": {"adapters"},
+}
+_DRIVER = re.compile(r"sd|vd|xvd|[a-z]*")
 
 
 def birth_ns(path: Path) -> int:
@@ -49,38 +53,30 @@ def of(path: Path) -> Fingerprint:
 
 def of_devices(mount: mounts.Mount) -> Fingerprint:
     """What tells a file system from its block-level snapshot or clone."""
-    stack, dmi = block_devices.stack_of(mount), block_devices.SYSFS / "class/dmi/id"
-    volumes = [one for one in _attributes(stack, "dm/uuid") if one.startswith("LVM-")]
-    wwids = _attributes(stack, "wwid", "device/wwid")
-    images = (birth_ns(Path(one)) for one in _attributes(stack, "loop/backing_file"))
+    stack = block_devices.stack_of(mount)
+    volumes = [one for one in attributes(stack, "dm/uuid") if one.startswith("LVM-")]
+    images = (birth_ns(Path(one)) for one in attributes(stack, "loop/backing_file"))
+    drivers = {_DRIVER.findall(one.name)[0] for one in stack} - {"dm", "md"}
     found = {
         # A snapshot shares its lower layers with the origin, and their ids have a suffix.
         "logical_volume": [one for one in volumes if one.count("-") == 1],
         "image": [str(birth) for birth in images if birth],
-        "wwids": [one for one in wwids if one.startswith(_UNIQUE_WWIDS)],
-        "serials": _attributes(stack, "serial", "device/serial"),
+        "drivers": list(drivers),
+        **hardware_ids.of_disks(stack),
     }
-    is_virtual = any(one.startswith(_HYPERVISORS) for one in _attributes([dmi], "sys_vendor"))
-    has_id = found["wwids"] or found["serials"]
-    if is_virtual and not has_id and any(one.name[:2] in ("sd", "vd") for one in stack):
-        found["machine"] = _attributes([dmi], "product_uuid")
+    # Network storage follows a container to another machine.
+    if drivers - {"nbd", "rbd"} or mount.kind in ("zfs", "overlay"):
+        found |= hardware_ids.of_machine()
     return {name: "\n".join(sorted(values)) for name, values in found.items() if values}
 
 
 def match(one: Fingerprint, other: Fingerprint) -> bool:
     """Whether they agree in all that both know. An array needs only one of its former disks."""
     shared = one.keys() & other.keys()
+    shared -= {weaker for name in shared for weaker in _OVERRIDES.get(name, ())}
     return all({*one[name].split("\n")} & {*other[name].split("\n")} for name in shared)
 
 
 def without_devices(one: Fingerprint) -> Fingerprint:
     """What stays when a mounted file system is migrated to other disks."""
     return {name: one[name] for name in one.keys() & _OF_FILES}
-
-
-def _attributes(directories: list[Path], *names: str) -> list[str]:
-    found = []
-    for file in (directory / name for directory in directories for name in names):
-        with suppress(OSError):
-            found.append(file.read_text(errors="replace").replace("\0", "").strip())
-    return [text for text in found if text]

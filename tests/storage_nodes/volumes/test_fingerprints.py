@@ -8,6 +8,10 @@ from storage_nodes.volumes import block_devices, fingerprints, mounts
 
 GUEST = {"../class/dmi/id/sys_vendor": "QEMU"}
 MACHINE = "../class/dmi/id/product_uuid"
+MAC = "../class/net/eth0/address"
+ADAPTER = {"../class/net/eth0/device/vendor": "1af4", "../class/net/eth0/addr_assign_type": "0"}
+XEN = {"../hypervisor/type": "xen", "../class/dmi/id/sys_vendor": "Xen"}
+VPD = "\0P\0\n"
 
 
 @pytest.mark.parametrize(
@@ -23,7 +27,21 @@ MACHINE = "../class/dmi/id/product_uuid"
             False,
         ),
         ({"dm/uuid": "LVM-volume"}, "slaves/sdb/wwid", "naa.5000", False),
+        ({}, "device/vpd_pg80", f"{VPD}VB", False),
+        ({}, "device/image_id", "", False),
+        ({"../idVendor": "0bc2"}, "../serial", "", False),
+        ({"../idVendor": "0bc2", "wwid": "naa.1"}, "../serial", "", True),
         (GUEST, MACHINE, "", False),
+        ({"../class/dmi/id/sys_vendor": "Red Hat"}, MACHINE, "", False),
+        (GUEST | {"device/vpd_pg80": f"{VPD}drive-scsi0"}, MACHINE, "", False),
+        (GUEST | {"device/vpd_pg80": f"{VPD}pvc-1"}, MACHINE, "", True),
+        (GUEST | ADAPTER, MAC, "", False),
+        (GUEST | ADAPTER | {MACHINE: "same"}, MAC, "", True),
+        (GUEST | ADAPTER | {"../class/net/eth0/addr_assign_type": "1"}, MAC, "", True),
+        (GUEST | {"../class/net/eth0/addr_assign_type": "0"}, MAC, "", True),
+        (ADAPTER, MAC, "", True),
+        (XEN | ADAPTER | {MACHINE: "same"}, MAC, "", False),
+        (XEN | ADAPTER | {MAC: "same"}, MACHINE, "", True),
         (GUEST | {"serial": "volume"}, MACHINE, "", True),
         ({"slaves/sdb/wwid": "naa.1"}, "slaves/sdc/wwid", "naa.5000", True),
         ({}, "device/wwid", "t10.QEMU drive-scsi", True),
@@ -43,3 +61,30 @@ def test_which_changes_make_a_clone(tmp_path, monkeypatch, common, changing, pre
 
     assert fingerprints.match(with_value("1"), with_value("1"))
     assert fingerprints.match(with_value("1"), with_value("2")) == is_same
+
+
+@pytest.mark.parametrize(
+    ("original", "later", "is_same"),
+    [
+        ("sda naa.1 here", "loop0 - here", False),
+        ("sda naa.1 here", "sda - there", False),
+        ("zfs - here", "zfs - there", False),
+        ("sda - here", "sdb naa.1 here", True),
+        ("sda naa.1 here", "vdb naa.1 there", True),
+        ("nbd0 - here", "nbd1 - there", True),
+        ("nfs4 - here", "nfs4 - there", True),
+    ],
+)
+def test_sides_that_know_different_ids(tmp_path, monkeypatch, original, later, is_same):
+    def fingerprint(description):
+        device, wwid, machine = description.split()
+        sysfs = tmp_path / description
+        for name, text in {f"{device}/wwid": wwid, "class/dmi/id/product_uuid": machine}.items():
+            (sysfs / name).parent.mkdir(parents=True)
+            (sysfs / name).write_text(text)
+        stack = [] if device in ("zfs", "nfs4") else [sysfs / device]
+        monkeypatch.setattr(block_devices, "SYSFS", sysfs)
+        monkeypatch.setattr(block_devices, "stack_of", lambda mount: stack)
+        return fingerprints.of_devices(mounts.Mount(Path("/"), Path("/"), "", kind=device))
+
+    assert fingerprints.match(fingerprint(original), fingerprint(later)) == is_same
