@@ -89,7 +89,7 @@ def main() -> int:
         command += [f"--{name}={vars(options)[name]}" for name in ("sizes", "seconds", "runs")]
         statuses.append(subprocess.run(command, check=False).returncode)
     if has_own_store and not options.no_hard_disk:
-        command = [sys.executable, "-m", "benchmarks.hard_disk"]
+        command = [sys.executable, "-m", "benchmarks.hard_disk", f"--runs={options.runs}"]
         command += [] if PEERS["minio"] in options.peers else ["--alone"]
         statuses.append(subprocess.run(command, check=False).returncode)
     if has_own_store and options.sustained_s > 0:

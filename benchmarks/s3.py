@@ -132,7 +132,9 @@ class Bench:
     ) -> list[Cell]:
         """PUT, GET, HEAD, DELETE of one size."""
         bodies = Bodies(size, signed=self._signed)
-        count = limit(size) if connections > 1 else min(limit(size), 3000)
+        count = (
+            limit(size) if connections > 1 else min(limit(size), math.ceil(3000 * self._seconds))
+        )
         paths = [f"/{self._bucket}/{run}/{size}/{connections}/{i:06d}" for i in range(count)]
         await self._warm_up(run)
         put = await self._cell("PUT", size, connections, self._puts(paths, bodies))
