@@ -12,6 +12,7 @@ them.
 from __future__ import annotations
 
 import ctypes
+import fcntl
 import os
 import pwd
 import shutil
@@ -19,10 +20,12 @@ import signal
 import struct
 import subprocess
 from collections.abc import Callable
+from contextlib import ExitStack, suppress
 from dataclasses import dataclass
 from pathlib import Path
 
 ACCOUNT = "objstore-postgres"
+_ACCOUNT_LOCK = Path("/run/objstore-account.lock")
 _PR_SET_PDEATHSIG, _PR_SET_KEEPCAPS, _PR_CAP_AMBIENT, _PR_CAP_AMBIENT_RAISE = 1, 8, 47, 2
 _PR_SET_SECUREBITS, _SECBIT_NO_SETUID_FIXUP = 28, 1 << 2
 _CAP_DAC_OVERRIDE, _CAP_DAC_READ_SEARCH = 1, 2
@@ -108,8 +111,13 @@ def _make_account(name: str) -> pwd.struct_passwd | None:
     if useradd is None:
         return None
     command = [useradd, "--system", "--no-create-home", "--shell", "/usr/sbin/nologin", name]
-    # The exit code is not asked: another store may make the same account at the same moment.
-    subprocess.run(command, check=False, capture_output=True)
+    # Two concurrent calls of useradd both succeed, and the second gives the account another uid.
+    with ExitStack() as stack:
+        with suppress(OSError):
+            lock = os.open(_ACCOUNT_LOCK, os.O_RDWR | os.O_CREAT, 0o600)
+            stack.callback(os.close, lock)
+            fcntl.flock(lock, fcntl.LOCK_EX)
+        subprocess.run(command, check=False, capture_output=True)
     return _entry(name)
 
 

@@ -8,6 +8,7 @@ import signal
 import subprocess
 import tempfile
 from collections.abc import Iterator
+from concurrent.futures import ThreadPoolExecutor
 from pathlib import Path
 
 import psycopg
@@ -49,3 +50,16 @@ def test_a_child_whose_parent_died_before_it_could_tell_ends_at_once() -> None:
     ended = subprocess.run(["true"], preexec_fn=privileges.dying_with(nobody, signal.SIGTERM))
 
     assert ended.returncode == 1
+
+
+def test_stores_that_start_together_create_the_account_once(tmp_path, monkeypatch):
+    useradd, accounts = tmp_path / "useradd", tmp_path / "accounts"
+    useradd.write_text(f"#!/bin/sh\n[ -e {accounts} ] || (sleep 0.2; echo added >> {accounts})\n")
+    useradd.chmod(0o700)
+    monkeypatch.setattr(shutil, "which", lambda *_, **__: str(useradd))
+    monkeypatch.setattr(privileges, "_ACCOUNT_LOCK", tmp_path / "lock")
+
+    with ThreadPoolExecutor(3) as stores:
+        list(stores.map(privileges._make_account, ["account"] * 3))
+
+    assert accounts.read_text() == "added\n"
