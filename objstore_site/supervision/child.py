@@ -34,6 +34,9 @@ _MIN_LOG_LIMIT = 1 << 20
 _ERROR = re.compile(r'^\w*(Error|Exception)\b|"level":"(error|critical)"|cannot|refused')
 # What names the class of an error whose sentence is meant for people.
 _CLASS = re.compile(r"^(objstore_core\.base\.errors\.\w+: \w+|CommandError): ")
+# As Celery's pool and `processes.gateway` log it.
+_WORKER_DEATH = re.compile(rb'(?:pid:(?=\d+ exited with)|worker exited.*\bworker"?[:=])(\d+)')
+_RECENT_LOG_BYTES = 1 << 20
 _TRACEBACK = "Traceback (most recent call last):"
 
 
@@ -55,7 +58,7 @@ class Child:
     log_offset: int = 0
     # The processes it runs itself: the gateway's and Celery's workers.
     workers: frozenset[int] = frozenset()
-    # Whether it ends idle workers on purpose. It replaces only those that died.
+    # Whether it ends idle workers on purpose.
     may_shrink: bool = False
     # Of its last death; negative for a signal.
     exit_code: int | None = None
@@ -105,9 +108,15 @@ class Child:
         if self.process is None:
             return []
         before, self.workers = self.workers, _children(self.process.pid)
-        if self.may_shrink and len(self.workers) < len(before):
-            return []
-        return sorted(before - self.workers)
+        ended = before - self.workers
+        return sorted(ended & self._logged_deaths() if ended and self.may_shrink else ended)
+
+    def _logged_deaths(self) -> set[int]:
+        """Only their parent knows which workers failed, and which it ended on purpose."""
+        with suppress(OSError), self.log.open("rb") as log:
+            log.seek(max(self.log_offset, self.log.stat().st_size - _RECENT_LOG_BYTES))
+            return set(map(int, _WORKER_DEATH.findall(log.read())))
+        return set()
 
     def backoff_s(self) -> float:
         """How long to wait before the next start."""

@@ -1,7 +1,9 @@
 """Optional servers and workers start when they are needed, and exit when they are idle."""
 
 import os
+import re
 import socket
+import time
 from concurrent.futures import ThreadPoolExecutor
 from contextlib import suppress
 from urllib.parse import urlsplit
@@ -89,3 +91,10 @@ def test_everything_runs_from_the_start_without_an_idle_time():
         for title in ("objstore console", "objstore metrics", "storage@", "external@", "journal@"):
             wait_for(lambda title=title: running(store, title), title, tail=store.log_tail)
         assert status_of(url_of(store, "metrics")) == 200
+
+        def is_reported():
+            faults.kill(running(store, "ForkPoolWorker"))
+            time.sleep(3)  # the runner must have seen a worker to miss it
+            return re.search(r"worker \d+ died", (store.home / "runner.log").read_text())
+
+        wait_for(is_reported, "the runner to notice a killed pool process", tail=store.log_tail)

@@ -262,3 +262,17 @@ def test_as_process_one_it_reaps_only_children_that_nobody_waits_for(tmp_path):
     interpreter.start(["tests.support.run_code", code], tmp_path / "log").wait()
 
     assert (tmp_path / "log").read_text() == "3 False\n"
+
+
+def test_a_pool_that_shrinks_and_grows_again_has_lost_no_worker(make_child, monkeypatch):
+    child = make_child("import time; time.sleep(60)")
+    child.may_shrink = True
+    child.start()
+    child.workers = frozenset({11, 12, 13})
+    monkeypatch.setattr("objstore_site.supervision.child._children", lambda _: {21, 22, 23})
+    child.log.write_text(
+        "Process 'ForkPoolWorker-11' pid:12 exited with 'signal 9 (SIGKILL)'\n"
+        '{"msg":"Gateway worker exited","worker":13,"code":-11}\n'
+    )
+
+    assert child.lost_workers() == [12, 13]
