@@ -293,11 +293,15 @@ class Snapshot:
         )
         self.connection.isolation_level = psycopg.IsolationLevel.REPEATABLE_READ
         self.connection.read_only = True
-        row = self.connection.execute(_ABOUT, [list(BY_NAME)]).fetchone()
-        assert row is not None
+        try:
+            [(about,)] = self.connection.execute(_ABOUT, [list(BY_NAME)])
+            self.keys = schema.primary_keys(self.connection)
+        except BaseException:
+            if connection is None:
+                self.close()
+            raise
         # What transactions it sees, when it was taken, and how far the sequences had run.
-        self.about: str = row[0]
-        self.keys = schema.primary_keys(self.connection)
+        self.about: str = about
 
     def rows(self) -> Iterator[Sequence[tuple[str, str]]]:
         """Table and row as JSON, a few thousand at a time."""
