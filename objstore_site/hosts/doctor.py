@@ -192,6 +192,8 @@ def _volume_findings(volumes: list[volume.Volume]) -> Iterator[Finding]:
         if one.is_volatile:
             fix = "Use a local disk with XFS or ext4."
             yield Finding(f"{drives} may not keep their data.", fix, "warning")
+        elif one.unsafe_options:
+            yield Finding(one.unsafe_options_text, "Stop the store, and remove them.", "warning")
         elif not one.is_local:
             text = f"{drives} survive a power cut only if that file system honours fsync."
             yield Finding(text, "See the manual's table of file systems.", "warning")

@@ -162,6 +162,9 @@ def _remarks(facts: Facts) -> Iterator[str]:
         yield f"This store was moved from {facts.home.moved_from}."
     if warnings := [one.warning for one in facts.drives if one.warning]:
         yield system_disk.joined(warnings)
+    for volume in dict.fromkeys(facts.volumes.values()):
+        if volume.unsafe_options:
+            yield f"Warning: {volume.unsafe_options_text} Remove them."
     if (behind_s := (facts.clock.last_write or 0) - facts.clock.now) > TOLERANCE_S:
         hours = counted(round(behind_s / 3600), "hour")
         yield f"Warning: the clock is {hours} behind the store's last write. Check the time."

@@ -33,6 +33,7 @@ class Mount:
     options: str = ""
     kind: str = ""
     source: str = ""
+    file_system_options: str = ""
 
 
 @dataclass(frozen=True)
@@ -95,8 +96,8 @@ def table() -> list[Mount]:
     found = []
     for line in TABLE.read_bytes().splitlines():
         row = [_unescape(field) for field in line.split(b" ")]
-        kind, source = row[row.index("-", 6) + 1 :][:2]
-        found.append(Mount(Path(row[4]), Path(row[3]), row[2], row[5], kind, source))
+        of_file_system = row[row.index("-", 6) + 1 :][:3]
+        found.append(Mount(Path(row[4]), Path(row[3]), row[2], row[5], *of_file_system))
     return found
 
 

@@ -15,6 +15,8 @@ __all__ = ["VOLATILE_KINDS", "Capabilities", "Volume", "capabilities", "describe
 
 _LOCAL = frozenset({"ext3", "ext4", "xfs", "btrfs", "zfs", "f2fs", "bcachefs"})
 VOLATILE_KINDS = frozenset({"tmpfs", "ramfs", "overlay"})
+_NO_FLUSHES = frozenset({"nobarrier", "barrier=0", "fsync_mode=nobarrier", "nostrictsync"})
+_UNSAFE_ON_NFS = frozenset({"soft", "softerr", "nolock", "local_lock=all", "local_lock=flock"})
 
 
 @dataclass(frozen=True, kw_only=True)
@@ -27,6 +29,8 @@ class Volume:
     disks: tuple[str, ...] = ()
     # Equal for the volumes of this host that share their free space, until the next boot.
     device: int = 0
+    # Mount options that turn off the flushes, retries or locks which the store relies on.
+    unsafe_options: tuple[str, ...] = ()
 
     @property
     def is_local(self) -> bool:
@@ -54,6 +58,12 @@ class Volume:
         return self.kind in ("ext3", "ext4", "xfs")
 
     @property
+    def unsafe_options_text(self) -> str:
+        """A sentence that names `unsafe_options`."""
+        options = ", ".join(self.unsafe_options)
+        return f"{self.mount_point} has mount options that put data at risk: {options}."
+
+    @property
     def text(self) -> str:
         """One line, such as `ext4 at /data, on sda`."""
         disks = ", ".join(self.disks) or "an unknown disk"
@@ -63,12 +73,14 @@ class Volume:
 def describe(path: Path) -> Volume:
     """The volume that a responsive path is on, or would be on if it were created."""
     mount = mounts.mount_of(Path(os.path.realpath(path)), mounts.table())
+    unsafe = _UNSAFE_ON_NFS if mount.kind.startswith("nfs") else _NO_FLUSHES
     return Volume(
         kind=mount.kind,
         mount_point=mount.point,
         identity=mounts.file_system_id(path),
         disks=block_devices.disks_of(mount),
         device=_device(mount),
+        unsafe_options=tuple(one for one in mount.file_system_options.split(",") if one in unsafe),
     )
 
 
