@@ -9,9 +9,10 @@ from __future__ import annotations
 from django.db import transaction
 
 from objstore_core.django_helpers import statements
+from storage_nodes.cluster import minio_files
 
 # SQL over `version`.
-HAS_SOURCE = "tiering ? 'source'"
+HAS_SOURCE = minio_files.HAS_SOURCE
 
 
 @transaction.atomic

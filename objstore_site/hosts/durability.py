@@ -62,6 +62,14 @@ def describe_durability(
     return "\n".join(lines)
 
 
+def describe_minio_files(spare_drives: int) -> str:
+    """A line about the objects that are not converted yet."""
+    start = "Until they are converted, MinIO's objects"
+    if spare_drives < 1:
+        return f"{start} have no redundancy."
+    return f"{start} survive the loss of {counted(spare_drives, 'drive')}."
+
+
 def describe_service(config: Config) -> str:
     """Whether the database survives a host, as of now. Only `cluster status` also judges drives."""
     if membership.read(config.home) is None and not config.database.url:

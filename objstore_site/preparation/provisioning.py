@@ -23,7 +23,7 @@ from objstore_site.home import credentials, membership
 from objstore_site.home.directory import Home
 from objstore_site.home.drives import present_drives
 from objstore_site.hosts import credential_handover, first_credentials, root_record, shared_settings
-from objstore_site.hosts.durability import describe_durability
+from objstore_site.hosts.durability import describe_durability, describe_minio_files
 from objstore_site.hosts.first_credentials import ACTOR
 from objstore_site.preparation import (
     disks,
@@ -36,7 +36,7 @@ from objstore_site.preparation.nodes import register_nodes
 from objstore_site.schema import migrating
 from objstore_site.startup import database_files
 from objstore_site.system.network import bracketed
-from storage_nodes.cluster import compression, copy_holds, default_policy, holds
+from storage_nodes.cluster import compression, copy_holds, default_policy, holds, minio_files
 from storage_nodes.node import one_drive
 from storage_nodes.policy import policy
 
@@ -90,14 +90,15 @@ class Provisioning:
         """Save what the start says about the default policy."""
         home, devices = Home(self._config.home), self._devices
         if devices is not None:
-            home.durability.write_text(
-                describe_durability(
-                    policy(default_policy.current()),
-                    disks.in_service(devices),
-                    is_one_drive_home=one_drive.is_marked(home.path),
-                    will_gain_redundancy=will_gain_redundancy(),
-                )
+            text = describe_durability(
+                policy(default_policy.current()),
+                disks.in_service(devices),
+                is_one_drive_home=one_drive.is_marked(home.path),
+                will_gain_redundancy=will_gain_redundancy(),
             )
+            if files := minio_files.current():
+                text += f"\n{describe_minio_files(files.spare_drives(lost=()))}"
+            home.durability.write_text(text)
 
     def declare(self) -> None:
         """Create and change what the settings declare, unless the database is outdated."""

@@ -12,6 +12,7 @@ from objstore_core.base.errors import (
 )
 from objstore_core.django_helpers import statements
 from objstore_core.jobs import journal_placement
+from storage_nodes.cluster import minio_files
 from storage_nodes.cluster.inventory import DriveView
 from storage_nodes.cluster.placement import machine_of
 from storage_nodes.cluster.redundancy import LOST
@@ -99,7 +100,7 @@ def of_journal(topology: Topology | None = None) -> dict[str, int | None]:
 
 
 def of_store(topology: Topology | None = None) -> dict[str, Any]:
-    """`summary` of all data, its tolerance limited by that of the journal, which it includes.
+    """`summary` of all data, its tolerance limited by MinIO's files and by the included journal.
 
     Only shards make it negative: objects stay readable without the journal.
     """
@@ -114,7 +115,20 @@ def with_journal(data: dict[str, Any], topology: Topology | None = None) -> dict
         name: None if spare is None else min(spare, max(0, journal[name] or 0))
         for name, spare in data["tolerance"].items()
     }
+    if (spare := of_minio_files(topology)) is not None:
+        drives = spare if tolerance["drives"] is None else min(spare, tolerance["drives"])
+        tolerance = {name: min(0, tolerance[name] or 0) for name in DOMAINS}
+        tolerance["drives"] = max(-1, drives)
     return data | {"tolerance": tolerance, "journal": journal}
+
+
+def of_minio_files(topology: Topology | None = None) -> int | None:
+    """The drives that unconverted objects can lose, if there are any. They are on one host."""
+    files = minio_files.current()
+    if files is None:
+        return None
+    readable = {drive for drive, node in enumerate((topology or Topology()).nodes, 1) if node}
+    return files.spare_drives({drive for one in files.drives for drive in one} - readable)
 
 
 def of_open_packs(policy_name: str) -> dict[str, int | None]:

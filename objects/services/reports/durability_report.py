@@ -12,7 +12,7 @@ from objects.values.wire import shown
 from objstore_core.django_helpers import statements
 from objstore_core.jobs.catalogue import SCRUB
 from objstore_core.jobs.models import Job
-from storage_nodes.cluster import exposure, lost_data
+from storage_nodes.cluster import exposure, lost_data, minio_files
 from storage_nodes.cluster.redundancy import LOST
 from storage_nodes.maintenance import checks, layouts
 from storage_nodes.maintenance.layouts import SegmentRow
@@ -42,7 +42,9 @@ WITH unreadable AS MATERIALIZED ({exposure.UNREADABLE}
 ), affected AS (
     SELECT b.name, v.key, v.id, v.is_null, v.size FROM version v JOIN bucket b ON b.id = v.bucket_id
      WHERE v.id IN (SELECT version_id FROM extent JOIN unreadable u ON u.id = segment_id
-                    UNION ALL SELECT version_id FROM lost_extents()))
+                    UNION ALL SELECT version_id FROM lost_extents()
+                    UNION ALL SELECT id FROM version
+                               WHERE %(lacks_minio)s AND {minio_files.HAS_SOURCE}))
 """
 
 
@@ -85,12 +87,13 @@ def what_if(
     """What would be unreadable without these, on top of what has failed already."""
     without = exposure.drives_in(drives, nodes, zones)
     topology = exposure.Topology(without)
+    params = {"nodes": topology.nodes, "lacks_minio": (exposure.of_minio_files(topology) or 0) < 0}
     buckets = statements.rows(
         f"{_AFFECTED} SELECT name, count(*), sum(size)::bigint FROM affected GROUP BY 1 ORDER BY 1",
-        nodes=topology.nodes,
+        **params,
     )
     first = f"{_AFFECTED} SELECT * FROM affected ORDER BY name, key, id LIMIT {EXAMPLES}"
-    examples = statements.rows(first, nodes=topology.nodes) if buckets else []
+    examples = statements.rows(first, **params) if buckets else []
     return {
         **exposure.of_store(topology),
         "without_drives": without,

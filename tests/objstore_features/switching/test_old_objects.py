@@ -3,11 +3,16 @@
 import shutil
 import threading
 from types import SimpleNamespace
+from uuid import uuid4
 
 import pytest
 
 from objects import blocking
 from objects.engine import reading
+from objects.services.reports import durability_report
+from objects.services.reports.risk import estimate
+from objects.services.reports.risk.facts import Facts
+from objects.services.reports.risk.model import Assumptions
 from objects.services.tiers import control, moves
 from objects.services.versions.rename import rename
 from objstore_core.base import config as configuration
@@ -24,6 +29,8 @@ from objstore_features.switching import reading as source_reading
 from objstore_features.switching.configuration import Configuration
 from objstore_features.switching.starting import Start
 from objstore_site.status import features, minio_volume
+from storage_nodes.cluster import exposure
+from storage_nodes.models import Drive, Node, Zone
 from tests.support import session
 from tests.support.minio_history.server import SECRET_KEY
 from tests.support.namespace import Namespace, acting, drained, new_tenant, store_in_memory
@@ -214,6 +221,26 @@ def test_status_counts_only_the_redundancy_that_minios_files_have(switch, drives
 
     MinioVolume.objects.update(state="converted")
     assert features.spare_minio_drives() is None
+
+
+def test_the_durability_reports_count_minios_files(switch, drives):
+    switch()
+    zone = Zone.objects.create(name="minio")
+    node = Node.objects.create(id=uuid4(), name="minio", zone=zone, state="up")
+    ids = [
+        Drive.objects.create(node=node, uuid=uuid4(), path=f"{one}/.objstore", state="active").pk
+        for one in drives
+    ]
+
+    assert exposure.of_store()["tolerance"] == {"drives": 2, "nodes": 0, "zones": 0}
+    assert durability_report.what_if(ids[:2])["unreadable"] == []
+    assert "plain" in {one["bucket"] for one in durability_report.what_if(ids[:3])["unreadable"]}
+    [stored] = Facts.read(Assumptions()).stored
+    assert (sum(stored.layout.shape), stored.layout.needed) == (4, 2)
+    assert estimate.of_store(Assumptions())["causes"]["disks"] > 0
+
+    MinioVolume.objects.update(state="converted")
+    assert exposure.of_minio_files() is None
 
 
 def test_a_hung_drive_is_left_out_and_reported_once_it_is_back(switch, drives, monkeypatch):

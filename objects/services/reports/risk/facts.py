@@ -14,7 +14,7 @@ from objstore_core.base.config import config
 from objstore_core.django_helpers import statements
 from objstore_core.jobs.catalogue import REPAIR, SCRUB
 from objstore_core.jobs.models import JobFamily
-from storage_nodes.cluster import default_policy, exposure
+from storage_nodes.cluster import default_policy, exposure, minio_files
 from storage_nodes.cluster.inventory import DRIVES, DriveView, drive_views
 from storage_nodes.cluster.redundancy import LOST
 from storage_nodes.maintenance.layouts import SHARD_BYTES
@@ -65,6 +65,8 @@ class Facts:
             Stored(policy(name), Layout(tuple(shape), *rest))
             for name, shape, *rest in exposure.by_disk(drives, version_id)
         ]
+        if version_id is None and (files := minio_files.current()):
+            stored.append(Stored(policy("rep-1"), _layout_of(files, drives)))
         in_use = set(Bucket.objects.values_list("storage_policy", "ack").distinct())
         in_use = in_use or {(default_policy.current(), FAST)}
         paused = set(JobFamily.objects.filter(paused=True).values_list("name", flat=True))
@@ -93,6 +95,13 @@ class Facts:
         has_room = on_disks.total() - max(on_disks.values(), default=0) >= width
         waiting_s = config().nodes.gone_after_s + (0 if has_room else stated.replacement_h * 3600)
         return waiting_s + max(self.disk_sizes(group), default=0) / 1e6 / self.repair_mb_s
+
+
+def _layout_of(files: minio_files.MinioFiles, drives: Sequence[DriveView]) -> Layout:
+    # Those of MinIO's drives that hold none of the store's are taken to share one disk.
+    disks = (next((one.disk for one in drives if one.id in ids), None) for ids in files.drives)
+    shape = tuple(sorted(Counter(disks).values(), reverse=True))
+    return Layout(shape, files.needed, 1, files.size_bytes)
 
 
 def _repair_rate(stated: Assumptions) -> tuple[float, str]:
