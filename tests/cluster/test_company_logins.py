@@ -44,6 +44,7 @@ def store(slapd):
             store.discard()
 
 
+@pytest.mark.extended
 def test_minios_script_works_and_access_follows_the_directory(store, slapd, tmp_path):
     mc, endpoint = Mc(tmp_path), store.access.endpoint
     policy, keys = ("idp", "ldap", "policy"), ("idp", "ldap", "accesskey")

@@ -92,7 +92,8 @@ def start_without_merging(store, s3, key, bodies):
     store.configure("OBJSTORE_DATABASE_SERVE_OUTDATED", "false")
 
 
-@pytest.mark.parametrize("is_delayed", [False, pytest.param(True, marks=pytest.mark.extended)])
+@pytest.mark.extended
+@pytest.mark.parametrize("is_delayed", [False, True])
 def test_an_old_copy_of_the_database_serves_and_collects_nothing_until_it_is_reconciled(is_delayed):
     with running_store(SMALL) as store:
         s3, data = patient_client(store), store.home / "postgresql"

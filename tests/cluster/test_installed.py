@@ -130,7 +130,9 @@ def test_the_wheel_has_eleven_top_level_names(installed):
     assert len(PACKAGES) == 9
 
 
-@pytest.mark.parametrize("how", [[], ["--editable"]], ids=["wheel", "editable"])
+@pytest.mark.parametrize(
+    "how", [[], pytest.param(["--editable"], marks=pytest.mark.extended)], ids=["wheel", "editable"]
+)
 def test_it_installs_without_a_compiler_and_old_paths_work_as_soon_as_python_starts(
     source, tmp_path, how
 ):

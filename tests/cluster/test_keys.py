@@ -61,6 +61,7 @@ def two_hosts(tmp_path, *flags):
 
 
 @pytest.mark.timeout(600)
+@pytest.mark.extended
 def test_two_hosts_rotate_both_keys_without_a_failed_request(tmp_path):
     with two_hosts(tmp_path) as (first, second, login):
         rotate_under_load(first, second, login, tmp_path)

@@ -49,6 +49,7 @@ def drives_in_use(host):
     return sorted(drive["node"] for drive in drives if drive["state"] != "removed")
 
 
+@pytest.mark.extended
 def test_two_hosts_are_no_less_available_than_one_and_the_second_can_take_over(cluster):
     first, second = grow(cluster, zones=(None, None))
     cluster.settled(2)

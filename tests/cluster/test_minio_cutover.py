@@ -156,6 +156,7 @@ def cleanup():
         yield stack
 
 
+@pytest.mark.extended
 def test_an_application_goes_on_with_its_key_after_minio_is_replaced(tmp_path, cleanup):
     mc = Mc(tmp_path)
     of_variables, stored = (cleanup.enter_context(webhook()) for _ in range(2))

@@ -24,7 +24,8 @@ def upgrade(cell):
     cell.start()
 
 
-@pytest.mark.parametrize("first", ["west", pytest.param("east", marks=pytest.mark.extended)])
+@pytest.mark.extended
+@pytest.mark.parametrize("first", ["west", "east"])
 def test_standbys_moves_and_failovers_work_between_the_releases(tmp_path, first):
     """East holds the directory."""
     check_out("b1a71524", tmp_path)

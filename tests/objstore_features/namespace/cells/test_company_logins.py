@@ -52,6 +52,7 @@ def test_a_first_single_sign_on_works_away_from_the_directory(west):
         west.rest("DELETE", "identity-sources/sso")
 
 
+@pytest.mark.extended
 def test_a_store_of_an_earlier_release_cannot_join_once_there_is_a_source(east):
     source = {"name": "sso", "kind": "oidc", "issuer": "https://127.0.0.1:1", "client_id": "app"}
     east.rest("POST", "identity-sources", json=source)

@@ -39,6 +39,7 @@ def new_tenant_with_bucket(directory, home):
     return s3, name
 
 
+@pytest.mark.extended
 def test_a_restore_takes_back_only_what_no_other_cell_has_a_part_in(east, west):
     """East holds the directory."""
     alone, deleted, leaving, arriving = east.bucket(), east.bucket(), east.bucket(), west.bucket()
