@@ -18,7 +18,8 @@ Generated from `objstore_api/s3/operations.py` by `python manage.py s3_compatibi
 
 Every S3 operation is listed. *Served* means it behaves as S3 documents; other rows give the
 response. A subresource on the wrong kind of resource returns `501 NotImplemented`, and the
-wrong method returns `405 MethodNotAllowed` with `Allow`.
+wrong method returns `405 MethodNotAllowed` with `Allow`. An operation marked † also takes
+`versionId`, and then needs the actions in parentheses instead, if there are any.
 """
 CHOICES = """## Signatures
 
@@ -79,8 +80,7 @@ CompleteMultipartUpload 10,000 parts. The message of `400 MalformedXML` names th
 - Conflicting subresources and unsupported methods are rejected before authentication.
 - The bucket names `health` and `ready` are reserved for health checks.
 - A host `NAME.domain` with an invalid bucket name is `400 InvalidBucketName`.
-- ACLs, bucket policies, CORS and POST forms are described in [Access control](access-control.md).
-- Temporary credentials, and the IAM and STS APIs on the same port, are described in [IAM](iam.md).
+- Some requests need [further actions](access-control.md#what-each-operation-needs).
 - A signature may treat the Unicode spaces in a header as plain ones, and may cover an
   `Expect: 100-continue` that a proxy has dropped, or an `Accept-Encoding: identity` that it
   has replaced.
@@ -91,15 +91,12 @@ CompleteMultipartUpload 10,000 parts. The message of `400 MalformedXML` names th
   not exist is 204 and leaves no delete marker.
 - An unsupported condition (`If-Unmodified-Since` on a write, `If-None-Match`
   on a delete) is `501 NotImplemented`, and nothing happens.
-- `x-amz-tagging` on a write needs `s3:PutObjectTagging` too, and `x-amz-acl` `s3:PutObjectAcl`
-  if it grants to third parties. A copy that includes tags needs `s3:PutObjectTagging`, and
-  `s3:GetObjectTagging` for its source.
 - A part number beyond the last part is `416 InvalidPartNumber`. GetObject counts the parts that
   were completed; GetObjectAttributes shows the numbers they were uploaded with.
 - A checksum on CompleteMultipartUpload that the upload did not announce is verified if the parts
   have checksums of its algorithm (by default CRC64NVME). Otherwise it is ignored and not stored.
 - Only objects on a [remote tier](tiers.md) or in an [archive level](intelligent-tiering.md)
-  need RestoreObject. Transitions have no minimum size.
+  need RestoreObject. By default, transitions have no minimum size.
 - Metadata and other stored header values come back byte for byte as they were sent.
 - Malformed HTTP is `400 BadRequest`, and headers over 64 KiB or 200 fields are
   `400 RequestHeaderSectionTooLarge`; both close the connection. HTTP/1.1 without Host, or any
@@ -115,8 +112,8 @@ CompleteMultipartUpload 10,000 parts. The message of `400 MalformedXML` names th
 - A copy shares the bytes of its source where both have the same storage policy and encryption: the
   ETag stays, also that of a multipart object.
 - Objects are not [encrypted](encryption.md) unless the request, the bucket or the store says so. A
-  wrong SSE-C key is `400 InvalidRequest`. `aws:kms` needs a key id unless it is the bucket's
-  default.
+  wrong SSE-C key is `400 InvalidRequest`. `aws:kms` needs a key id, unless the bucket or
+  `kms.implied_key` names one.
 - [Access logs](access-logs.md) can go to another tenant's bucket, and ignore `TargetGrants`.
 - Configurations read back as they were written, except that versioning always shows `MfaDelete`,
   and a notification's filter has its prefix first and no empty rule. A logging status
@@ -180,16 +177,25 @@ def _summary() -> str:
 def _section(level: str, title: str, path: str) -> str:
     rows = [row for row in TABLE if row.level == level]
     lines = [f"## {title}", "", f"| {' | '.join(COLUMNS)} |", f"|{'---|' * len(COLUMNS)}"]
-    lines += [_line(row, path) for row in rows]
+    versioned = {row.name: row for row in rows if "versionId" in row.query}
+    plain = [row for row in rows if "versionId" not in row.query]
+    lines += [_line(row, path, versioned.get(row.name)) for row in plain]
     return "\n".join([*lines, ""])
 
 
-def _line(row: Operation, path: str) -> str:
+def _line(row: Operation, path: str, versioned: Operation | None) -> str:
     query = f"?{'&'.join(row.query)}" if row.query else ""
     header = f" with `{row.header}`" if row.header else ""
     answer = row.handler.says if isinstance(row.handler, StandIn) else "served"
+    request = f"`{row.method} {path}{query}`{header}{'†' if versioned else ''}"
+    action = _actions(row)
+    if versioned and _actions(versioned) != action:
+        action += f" ({_actions(versioned)})"
+    return f"| {row.name} | {request} | {action} | {answer} |"
+
+
+def _actions(row: Operation) -> str:
     needs = OPERATIONS[row.name].needs if row.name in OPERATIONS else ()
     names = [("versionId" in row.query and one.versioned) or one.action for one in needs]
     always = [name for name, one in zip(names, needs, strict=True) if one.when is None]
-    action = ", ".join(f"`{name}`" for name in always) or "-"
-    return f"| {row.name} | `{row.method} {path}{query}`{header} | {action} | {answer} |"
+    return ", ".join(f"`{name}`" for name in always) or "-"
