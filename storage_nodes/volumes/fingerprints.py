@@ -24,7 +24,9 @@ _OVERRIDES = {
     "serials": {"drivers", "machine", "adapters"},
     "machine": {"adapters"},
 }
-_DRIVER = re.compile(r"sd|vd|xvd|[a-z]*")
+# The named drivers count their disks with letters, which can change at a reboot.
+_DRIVER = re.compile(r"sd|vd|xvd|dasd|scini|[a-z]*")
+_LOCAL_DRIVERS = {"sd", "vd", "xvd", "nvme", "mmcblk", "pmem", "loop", "zd"}
 
 
 def birth_ns(path: Path) -> int:
@@ -65,7 +67,7 @@ def of_devices(mount: mounts.Mount) -> Fingerprint:
         **hardware_ids.of_disks(stack),
     }
     # Network storage follows a container to another machine.
-    if drivers - {"nbd", "rbd"} or mount.kind in ("zfs", "overlay"):
+    if drivers & _LOCAL_DRIVERS or mount.kind in ("zfs", "overlay"):
         found |= hardware_ids.of_machine()
     return {name: "\n".join(sorted(values)) for name, values in found.items() if values}
 

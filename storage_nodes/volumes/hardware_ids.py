@@ -12,8 +12,10 @@ from storage_nodes.volumes import block_devices
 
 # Other kinds of WWID may only say in which slot a virtual disk is, or depend on the kernel.
 _UNIQUE_WWIDS = ("naa.", "eui.", "uuid.")
-# What QEMU and Compute Engine report for a disk that was given no serial number.
-_SLOT = re.compile(r"drive-.*|QM\d+|persistent-disk-\d+|[0\s]*")
+# What QEMU, LXD, Incus, VMware and Compute Engine report for a disk without a serial number.
+_SLOT = re.compile(
+    r"drive-.*|QM\d+|(lxd|incus)_.*|\d\d0{17}1|VM[wW]are NVME.\d+|persistent-disk-\d+|[0\s]*"
+)
 _VPD_HEADER_BYTES = 4
 _PERMANENT_ADDRESS = "0"
 
