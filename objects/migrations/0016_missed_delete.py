@@ -9,7 +9,8 @@ CREATE TABLE missed_delete (
     key text COLLATE "C" NOT NULL,
     version_id uuid,
     seq bigint NOT NULL,
-    created timestamptz NOT NULL
+    created timestamptz NOT NULL,
+    identity uuid
 );
 CREATE INDEX missed_delete_key ON missed_delete (bucket_id, key)
 """

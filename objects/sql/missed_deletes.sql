@@ -8,11 +8,20 @@ LANGUAGE sql AS $$
     VALUES (gen_random_uuid(), the_bucket, the_key, the_version, nextval('version_seq'), clock_timestamp())
 $$;
 
+-- The same for a delete that replication brought, which names a version by its id at the source.
+CREATE OR REPLACE FUNCTION record_missed_replica_delete(the_bucket uuid, the_key text, the_identity uuid) RETURNS void
+LANGUAGE sql AS $$
+    INSERT INTO missed_delete (id, bucket_id, key, identity, seq, created)
+    VALUES (gen_random_uuid(), the_bucket, the_key, the_identity, nextval('version_seq'), clock_timestamp())
+$$;
+
 -- Whether a delete meant this version of its key. The version must be older both by the sequence and by the clock.
 CREATE OR REPLACE FUNCTION missed_delete_means(
-    named uuid, seq bigint, created timestamptz, id uuid, is_null boolean, rank bigint, last_modified timestamptz
+    named uuid, identity uuid, seq bigint, created timestamptz,
+    id uuid, source_id uuid, is_null boolean, rank bigint, last_modified timestamptz
 ) RETURNS boolean LANGUAGE sql IMMUTABLE AS $$
-    SELECT CASE WHEN is_null THEN named IS NULL ELSE id = named END AND -rank < seq AND last_modified <= created
+    SELECT CASE WHEN identity IS NOT NULL THEN identity IN (id, source_id) WHEN is_null THEN named IS NULL ELSE id = named END
+       AND -rank < seq AND last_modified <= created
 $$;
 
 -- Repeat a delete and forget it. Returns whether that removed a version. A locked version stays, and a delete waits
@@ -21,10 +30,12 @@ CREATE OR REPLACE FUNCTION repeat_missed_delete(missed missed_delete) RETURNS bo
 DECLARE
     hidden version;
     result commit_outcome;
+    own_context text := coalesce(current_setting('objstore.context', true), '');
 BEGIN
     SELECT * INTO hidden FROM version v
     WHERE same(v.bucket_id, missed.bucket_id) AND same(v.key, missed.key)
-      AND missed_delete_means(missed.version_id, missed.seq, missed.created, v.id, v.is_null, v.rank, v.last_modified)
+      AND missed_delete_means(missed.version_id, missed.identity, missed.seq, missed.created,
+                              v.id, v.source_id, v.is_null, v.rank, v.last_modified)
       AND (v.lock_hold OR retention_holds(v.lock_until)) IS NOT TRUE;
     IF FOUND AND NOT (check_decision(jsonb_build_object('bucket', missed.bucket_id))).holds THEN
         RETURN false;
@@ -33,7 +44,11 @@ BEGIN
     IF NOT FOUND OR hidden.id IS NULL THEN
         RETURN false;
     END IF;
+    IF missed.identity IS NOT NULL THEN  -- what replication does is not passed on
+        PERFORM set_config('objstore.context', '["ReplicateObject", "system", "", "", "replication"]', true);
+    END IF;
     result := remove_version(hidden, now());
+    PERFORM set_config('objstore.context', own_context, true);
     INSERT INTO usage_delta VALUES (missed.bucket_id, result.bytes, result.objects, result.versions);
     RETURN true;
 END
@@ -62,7 +77,7 @@ DECLARE
 BEGIN
     FOR missed IN
         SELECT m.* FROM missed_delete m JOIN version v ON same(v.bucket_id, m.bucket_id) AND same(v.key, m.key)
-        WHERE missed_delete_means(m.version_id, m.seq, m.created, v.id, v.is_null, v.rank, v.last_modified)
+        WHERE missed_delete_means(m.version_id, m.identity, m.seq, m.created, v.id, v.source_id, v.is_null, v.rank, v.last_modified)
     LOOP
         LOCK TABLE version IN SHARE ROW EXCLUSIVE MODE;
         removed := removed + repeat_missed_delete(missed)::integer;

@@ -26,3 +26,12 @@ def lose_pages(table):
         UPDATE pg_class own SET relfilenode = other.relfilenode FROM pg_class other
          WHERE (own.relname, other.relname) IN (('{table}', 'empty'), ('empty', '{table}'))
     """)
+
+
+@contextmanager
+def hidden_version(version_id):
+    """That version's row is missing inside the block."""
+    row = statements.one("SELECT v::text FROM version v WHERE id = %s", version_id)
+    silently(f"DELETE FROM version WHERE id = '{version_id}'")
+    yield
+    silently(f"INSERT INTO version SELECT ($row${row}$row$::version).*")

@@ -271,6 +271,7 @@ BEGIN
         IF old.id IS NULL THEN
             -- Against a put that is repeated or arrives late.
             PERFORM record_tombstone(made.bucket_id, made.key, identity, NULL);
+            PERFORM record_missed_replica_delete(made.bucket_id, made.key, identity);
             PERFORM reach_standby();
             RETURN result;
         END IF;
