@@ -97,7 +97,7 @@ class Provisioning:
                 will_gain_redundancy=will_gain_redundancy(),
             )
             if files := minio_files.current():
-                text += f"\n{describe_minio_files(files.spare_drives(lost=()))}"
+                text += f"\n{describe_minio_files(len(files.drives) - files.needed)}"
             home.durability.write_text(text)
 
     def declare(self) -> None:

@@ -207,7 +207,7 @@ class _Parent:
             self._stop()
             return
         told = {"worker": pid, "code": code, "again_after_s": wait}
-        log.warning("Gateway worker exited", extra=told)
+        log.error("Gateway worker exited", extra=told)
 
     def _start(self, worker: _Worker) -> None:
         parent = os.getpid()

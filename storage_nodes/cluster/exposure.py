@@ -67,6 +67,10 @@ class Topology:
         self.nodes = [by_drive.get(drive + 1, 0) for drive in range(max(by_drive, default=1))]
         self.zones = {numbers[node]: zone for _, node, zone in rows}
 
+    def readable_drives(self) -> set[int]:
+        """Their ids."""
+        return {drive for drive, node in enumerate(self.nodes, 1) if node}
+
     def tolerance(self, nodes: Sequence[int], needed: int) -> tuple[int, ...]:
         """Losses of each domain that shards on these nodes survive; -1 if they are too few."""
         spare = len(nodes) - needed
@@ -100,7 +104,7 @@ def of_journal(topology: Topology | None = None) -> dict[str, int | None]:
 
 
 def of_store(topology: Topology | None = None) -> dict[str, Any]:
-    """`summary` of all data, its tolerance limited by MinIO's files and by the included journal.
+    """`summary` of all data, its tolerance limited by that of the journal, which it includes.
 
     Only shards make it negative: objects stay readable without the journal.
     """
@@ -110,25 +114,27 @@ def of_store(topology: Topology | None = None) -> dict[str, Any]:
 
 def with_journal(data: dict[str, Any], topology: Topology | None = None) -> dict[str, Any]:
     """`of_store`, given the `summary` of all data."""
-    journal = of_journal(topology)
+    data, journal = with_minio_files(data, topology), of_journal(topology)
     tolerance = {
         name: None if spare is None else min(spare, max(0, journal[name] or 0))
         for name, spare in data["tolerance"].items()
     }
-    if (spare := of_minio_files(topology)) is not None:
-        drives = spare if tolerance["drives"] is None else min(spare, tolerance["drives"])
-        tolerance = {name: min(0, tolerance[name] or 0) for name in DOMAINS}
-        tolerance["drives"] = max(-1, drives)
     return data | {"tolerance": tolerance, "journal": journal}
 
 
-def of_minio_files(topology: Topology | None = None) -> int | None:
-    """The drives that unconverted objects can lose, if there are any. They are on one host."""
+def with_minio_files(
+    data: dict[str, Any], topology: Topology | None = None, bucket_id: UUID | None = None
+) -> dict[str, Any]:
+    """A `summary` that includes the unconverted objects, which have no segments and one host."""
     files = minio_files.current()
     if files is None:
-        return None
-    readable = {drive for drive, node in enumerate((topology or Topology()).nodes, 1) if node}
-    return files.spare_drives({drive for one in files.drives for drive in one} - readable)
+        return data
+    size_bytes = minio_files.bytes_in(bucket_id) if bucket_id else files.size_bytes
+    # With several erasure sets, too many lost drives do not prove that anything is unreadable.
+    spare = max(0, files.spare_drives((topology or Topology()).readable_drives()))
+    level = {"drives": spare, "nodes": 0, "zones": 0, "degraded": False}
+    level |= {"segments": 0, "size_bytes": size_bytes}
+    return data if bucket_id and not size_bytes else data | merged([*data["levels"], level])
 
 
 def of_open_packs(policy_name: str) -> dict[str, int | None]:

@@ -22,7 +22,7 @@ def status_page(
         one["state"] == "gone" for one in found["drives"]
     )
     stored = [problem for problem, _ in unreadable_data(found, are_drives_down=bool(is_down))]
-    stored = stored or _stored(found["segments"], found["stored"]["tolerance"])
+    stored = stored or _stored(found["segments"], found["stored"])
     service = [*service, ""] if service else []
     lines = [
         f"Cluster {found['cluster']}",
@@ -56,9 +56,11 @@ def drive_row(drive: dict[str, Any]) -> dict[str, Any]:
     return _readable(_without(drive, "uuid", "trash_bytes", "drained_at"))
 
 
-def _stored(segments: dict[str, Any], tolerance: dict[str, Any]) -> list[str]:
+def _stored(segments: dict[str, Any], stored: dict[str, Any]) -> list[str]:
     """What the data there are still bear; those of the last moments are told of by the promise."""
-    spare = segments["spare_drives"]
+    spare, tolerance = segments["spare_drives"], stored["tolerance"]
+    if spare is None and any(not level["segments"] for level in stored["levels"]):
+        spare = tolerance["drives"]  # of MinIO's files
     if spare is None:
         return []
     drives, nodes, zones = (max(0, tolerance[name] or 0) for name in ("drives", "nodes", "zones"))

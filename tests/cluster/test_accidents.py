@@ -26,6 +26,7 @@ def test_an_added_drive_is_waited_for_taken_back_and_outlives_the_home():
     "arguments",
     [
         "16",
+        pytest.param("1 2 killed no_database", marks=pytest.mark.extended),
         pytest.param("1 4 copied_drives_first replaced:2", marks=pytest.mark.extended),
         pytest.param("1 4 failing:0 hanging:3", marks=pytest.mark.extended),
     ],

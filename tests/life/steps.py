@@ -109,7 +109,9 @@ class Life:
         if is_redundant := self._drives > 1 or is_copied:
             self._settle()
         self.host.wait(lambda: self._damage(version.body[100_000:100_032]), "the object's file")
-        self.host.run(f"objstore cluster verify --home {self.host.home}")  # for the next scrub
+        # It stands in for the next scrub.
+        status, output = self.host.run(f"objstore cluster verify --home {self.host.home}")
+        assert status or is_redundant, f"the check has missed the damage: {output}"
         try:
             self.model.s3.get_object(Bucket=VICTIM[0], Key=VICTIM[1])["Body"].read()
         except (BotoCoreError, ClientError):
@@ -147,6 +149,7 @@ class Life:
         copy.manage("jobs run collect_remote")
         copy.manage("jobs run collect --wait")
         copy.wait(lambda: folders.state_in(copy.home) is folders.State.CONVERTED, "its conversion")
+        time.sleep(10)  # held jobs never start, so nothing shows when they would have run
         copy.stop()
         assert self._tier_files() == before, "the copy has changed the tier"
         assert "copy" not in self.host.problems()

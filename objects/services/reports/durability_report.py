@@ -78,7 +78,8 @@ def verify_version(version_id: UUID, *, actor: str) -> Job:
 
 def of_bucket(bucket_id: UUID) -> dict[str, Any]:
     """The bytes of all versions at each level of redundancy. Reads all the bucket's extents."""
-    return exposure.summary(_OF_BUCKET, id=bucket_id)
+    data = exposure.summary(_OF_BUCKET, id=bucket_id)
+    return exposure.with_minio_files(data, bucket_id=bucket_id)
 
 
 def what_if(
@@ -87,7 +88,9 @@ def what_if(
     """What would be unreadable without these, on top of what has failed already."""
     without = exposure.drives_in(drives, nodes, zones)
     topology = exposure.Topology(without)
-    params = {"nodes": topology.nodes, "lacks_minio": (exposure.of_minio_files(topology) or 0) < 0}
+    files = minio_files.current()
+    lacks_minio = files is not None and files.spare_drives(topology.readable_drives()) < 0
+    params = {"nodes": topology.nodes, "lacks_minio": lacks_minio}
     buckets = statements.rows(
         f"{_AFFECTED} SELECT name, count(*), sum(size)::bigint FROM affected GROUP BY 1 ORDER BY 1",
         **params,

@@ -7,6 +7,7 @@ from uuid import uuid4
 
 import pytest
 
+from buckets.models import Bucket
 from objects import blocking
 from objects.engine import reading
 from objects.services.reports import durability_report
@@ -232,15 +233,20 @@ def test_the_durability_reports_count_minios_files(switch, drives):
         for one in drives
     ]
 
-    assert exposure.of_store()["tolerance"] == {"drives": 2, "nodes": 0, "zones": 0}
+    assert [(one["drives"], one["nodes"]) for one in exposure.of_store()["levels"]] == [(2, 0)]
     assert durability_report.what_if(ids[:2])["unreadable"] == []
     assert "plain" in {one["bucket"] for one in durability_report.what_if(ids[:3])["unreadable"]}
-    [stored] = Facts.read(Assumptions()).stored
-    assert (sum(stored.layout.shape), stored.layout.needed) == (4, 2)
-    assert estimate.of_store(Assumptions())["causes"]["disks"] > 0
+    plain = Bucket.objects.get(name="plain").pk
+    assert durability_report.of_bucket(plain)["tolerance"]["drives"] == 2
+    advice = estimate.of_store(Assumptions())["for_durability"]
+    assert "Convert MinIO's volume" in {one["change"] for one in advice}
+
+    Drive.objects.filter(pk=ids[0]).update(state="removed")
+    assert [level["drives"] for level in exposure.of_store()["levels"]] == [1]
+    assert sum(Facts.read(Assumptions()).unconverted.shape) == 3
 
     MinioVolume.objects.update(state="converted")
-    assert exposure.of_minio_files() is None
+    assert exposure.of_store()["levels"] == []
 
 
 def test_a_hung_drive_is_left_out_and_reported_once_it_is_back(switch, drives, monkeypatch):

@@ -42,6 +42,10 @@ class Scenario:
             width = max(one.width for one in used if one.group == group)
             for cause, rate in zip(rates, self._of_group(group, width), strict=True):
                 rates[cause] += rate
+        if files := self.facts.unconverted:
+            added = model.loss_rates([files], len(files.shape), YEAR_S, YEAR_S, self.stated)
+            rates["disks"] += added.by_disks
+            rates["sectors"] += added.by_sectors
         if self.database_copies is not None:
             window_s = self.stated.replacement_h * 3600
             rates["database"] = model.overlap_rate(self.database_copies, window_s, self.stated)
@@ -193,6 +197,8 @@ def _changes(now: Scenario) -> Iterator[tuple[str, Scenario]]:
     elif lacks_cluster:
         yield cluster, clustered(now)
     yield "Let repair and re-encoding finish", with_facts(stored=[], is_repair_paused=False)
+    if facts.unconverted:
+        yield "Convert MinIO's volume", with_facts(unconverted=None)
     if facts.drives:
         spare = replace(facts.drives[-1], id=facts.drives[-1].id + 1, device=None)
         yield "Add a disk", with_facts(drives=[*facts.drives, spare])

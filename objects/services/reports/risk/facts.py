@@ -56,6 +56,8 @@ class Facts:
     repair_source: str
     scrub_s: float
     is_repair_paused: bool
+    # MinIO's unconverted files, which are neither scrubbed nor repaired.
+    unconverted: Layout | None = None
 
     @classmethod
     def read(cls, stated: Assumptions, version_id: UUID | None = None) -> Facts:
@@ -65,8 +67,7 @@ class Facts:
             Stored(policy(name), Layout(tuple(shape), *rest))
             for name, shape, *rest in exposure.by_disk(drives, version_id)
         ]
-        if version_id is None and (files := minio_files.current()):
-            stored.append(Stored(policy("rep-1"), _layout_of(files, drives)))
+        files = None if version_id else minio_files.current()
         in_use = set(Bucket.objects.values_list("storage_policy", "ack").distinct())
         in_use = in_use or {(default_policy.current(), FAST)}
         paused = set(JobFamily.objects.filter(paused=True).values_list("name", flat=True))
@@ -79,6 +80,7 @@ class Facts:
             repair_source=source,
             scrub_s=YEAR_S if SCRUB.name in paused else config().jobs.scrub_period_s,
             is_repair_paused=REPAIR.name in paused,
+            unconverted=_layout_of(files, drives) if files else None,
         )
 
     def disk_sizes(self, group: str) -> list[int]:
@@ -99,7 +101,8 @@ class Facts:
 
 def _layout_of(files: minio_files.MinioFiles, drives: Sequence[DriveView]) -> Layout:
     # Those of MinIO's drives that hold none of the store's are taken to share one disk.
-    disks = (next((one.disk for one in drives if one.id in ids), None) for ids in files.drives)
+    disk_of = {one.id: one.disk for one in drives}
+    disks = (disk_of[min(ids)] if ids else None for ids in files.drives if ids <= disk_of.keys())
     shape = tuple(sorted(Counter(disks).values(), reverse=True))
     return Layout(shape, files.needed, 1, files.size_bytes)
 
