@@ -12,6 +12,7 @@ from objects.maintenance.indexes import EXPIRING
 from objects.models import Extent, Version
 from objects.services.lifecycle import delete_at
 from objstore_core.django_helpers import statements
+from storage_nodes.journal.queries import CHANGES
 from tests.support.house import House
 from tests.support.older_pages import lose_pages
 
@@ -60,6 +61,19 @@ def test_the_expiry_of_a_lost_object_deletes_no_other(ask):
     statements.changed("SET enable_seqscan = off")
 
     assert delete_at.expire_page(delete_at.START) == (0, None)
+
+
+def test_the_journal_reads_no_change_twice_or_too_early(database):
+    insert = "INSERT INTO feed (xid, id) SELECT n::text::xid8, n FROM unnest(%s::integer[]) n"
+    statements.changed("CREATE TABLE feed AS TABLE change WITH NO DATA")
+    statements.changed("CREATE INDEX ON feed (xid, id)")
+    statements.changed(insert, [10, 11])
+    lose_pages("feed")
+    statements.changed(insert, [12, 30])
+    statements.changed("SET enable_seqscan = off; SET enable_bitmapscan = off")
+
+    query = CHANGES.replace("FROM change", "FROM feed")
+    assert [row[0] for row in statements.rows(query, xid=1, id=0, horizon=20, most=9)] == [12]
 
 
 def test_a_session_cannot_take_the_slot_of_a_lost_one(database):
