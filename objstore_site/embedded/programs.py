@@ -10,6 +10,7 @@ they are recent enough, so that a host without a network does not wait for a dow
 from __future__ import annotations
 
 import os
+import platform
 import re
 import secrets
 import shutil
@@ -190,6 +191,9 @@ def etcd(minor: Version | None = None) -> Path:
     if not are_fetched(directory, packages) and earlier and version_of(earlier)[:2] == wanted:
         return earlier
     why = _fetch_with_backoff(directory, packages)
+    # Upstream's 3.4 exits on arm64 without printing its version. Debian's 3.4 runs there.
+    if not why and platform.machine() == "aarch64" and not version_of(directory / "bin/etcd"):
+        why = f"{CHANNEL}'s build does not run on arm64"
     if not why:
         return directory / "bin/etcd"
     for found in (earlier, shutil.which("etcd")):

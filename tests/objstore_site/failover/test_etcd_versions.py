@@ -92,3 +92,30 @@ def test_a_new_member_waits_until_it_knows_the_others_release(site):
 def test_the_options_have_the_names_of_the_release(site, minor, prefix):
     command = members.etcd_command(site, site.stored_roster(), programs.etcd(minor))
     assert f"{prefix}peer-skip-client-san-verification=true" in command
+
+
+@pytest.fixture
+def arm64(site, tmp_path, monkeypatch):
+    """The downloaded etcd is upstream's 3.4, which exits before it reads its arguments."""
+    monkeypatch.setattr("platform.machine", lambda: "aarch64")
+    monkeypatch.setattr(programs, "ETCD", (3, 4))
+    program = tmp_path / "servers-etcd-3.4/bin/etcd"
+    refusal = "etcd on unsupported platform without ETCD_UNSUPPORTED_ARCH=arm64 set"
+    program.write_text(f"#!/bin/sh\necho '{refusal}'\nexit 1\n")
+    return program
+
+
+@pytest.mark.parametrize("version", ["3.4.23", "3.5.26"])  # Debian's 3.4 runs on arm64
+def test_on_arm64_the_machines_etcd_replaces_a_download_that_refuses_to_run(
+    site, arm64, tmp_path, monkeypatch, version
+):
+    install(tmp_path / "usr", version, "")
+    monkeypatch.setenv("PATH", str(tmp_path / "usr/bin"))
+    assert chosen(site, [], has_data=False) == version
+    assert chosen(site, [], has_data=True) == version
+
+
+def test_on_arm64_a_machines_etcd_that_refuses_to_run_is_not_chosen(site, arm64, monkeypatch):
+    monkeypatch.setenv("PATH", str(arm64.parent))
+    with pytest.raises(RuntimeError, match=r"does not run on arm64.*apt install etcd-server"):
+        chosen(site, [], has_data=False)
