@@ -101,7 +101,7 @@ def main():
     parser.add_argument("--part", nargs="+", choices=plan.PARTS, default=plan.PARTS)
     parser.add_argument("--match", default="", help="only the cells that match this expression")
     parser.add_argument("--cell", nargs="+", type=parse_cell, help="cells as a run prints them")
-    parser.add_argument("--slice", type=plan.parse_slice, default="1/1", help="K/N of the cells")
+    parser.add_argument("--slice", type=plan.parse_slice, default="1/1", help="K/N of each part")
     parser.add_argument("--seed", type=int, default=0, help="chooses the files and the sectors")
     parser.add_argument("--logs", type=Path, default=Path("build/damage"), help="for failed cells")
     options, outcomes = parser.parse_args(), Counter()
@@ -110,9 +110,11 @@ def main():
         spare_url = stack.enter_context(spare_database.running(Path(work)))
         images = Images(Path(work))
         cells = options.cell or [
-            cell for part in options.part for cell in plan.cells(part, images.possible)
+            cell
+            for part in options.part
+            for cell in plan.cells(part, images.possible, options.slice)
         ]
-        cells = [cell for cell in cells if re.search(options.match, str(cell))][options.slice]
+        cells = [cell for cell in cells if re.search(options.match, str(cell))]
         for number, cell in enumerate(cells, 1):
             began, outcome = time.monotonic(), run(cell, images, spare_url, options)
             outcomes[outcome] += 1

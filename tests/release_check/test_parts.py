@@ -86,10 +86,20 @@ def test_each_kind_of_chaos_case_runs_once():
     )
 
 
-def test_every_cell_of_the_damage_sweep_is_in_exactly_one_part():
-    selected = []
-    for part in damage_parts():
-        _, name, _, share = part.command[-1].split()
-        selected += [(name, cell) for cell in range(50)[plan.parse_slice(share)]]
+@pytest.mark.parametrize("name", plan.PARTS)
+def test_every_cell_of_the_damage_sweep_is_in_one_part_although_runs_differ(name):
+    groups = ("table", "indexes", "server", "drive", "shard")
 
-    assert sorted(selected) == [(name, cell) for name in sorted(plan.PARTS) for cell in range(50)]
+    def cells(share, numbers):
+        pairs = [(f"{one}:{n}", fault) for one in groups for n in numbers for fault in plan.NAMES]
+        found = plan.cells(name, lambda *_: pairs, plan.parse_slice(share))
+        if name == "pairwise":
+            return [one._replace(kind=one.kind.rstrip("01234")) for one in found]
+        return [one for one in found if not one.kind.endswith(":0")]
+
+    commands = [part.command[-1].split() for part in damage_parts()]
+    first, *others = (share for _, part, _, share in commands if part == name)
+    selected = cells(first, "01234") + [one for share in others for one in cells(share, "1234")]
+
+    assert selected
+    assert sorted(selected) == sorted(cells("1/1", "1234"))
