@@ -76,7 +76,8 @@ def _survives(cluster: dict[str, Any]) -> dict[str, int]:
     """The lower of what new data and stored data survive."""
     new = cluster["policies"][0]
     # Not the overall tolerance: that includes the journal, which is reported on its own.
-    stored = [level["drives"] for level in cluster["stored"]["levels"]]
+    # So are MinIO's files, whose level has no segments.
+    stored = [one["drives"] for one in cluster["stored"]["levels"] if one.get("segments") != 0]
     stored.append(cluster["segments"]["spare_drives"])
     drives = max(0, min([new["drives"], *(one for one in stored if one is not None)]))
     # Stored data is only measured in drives. Each that it lacks is taken to cost a whole disk.

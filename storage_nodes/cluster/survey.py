@@ -74,7 +74,7 @@ def _as_surveyed(saved: dict[str, Any]) -> dict[str, Any]:
         degraded=sum(one["segments"] for one in levels if one["degraded"]),
         out_of_reach=0,
         unreadable=max(0, unreadable - lost_data.counts()["segments"]),
-        spare_drives=min((one["drives"] for one in levels), default=None),
+        spare_drives=min((one["drives"] for one in levels if one["segments"]), default=None),
     )
     return {
         "segments": {"states": saved["states"], **asdict(counts)},
