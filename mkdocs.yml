@@ -115,6 +115,7 @@ nav:
       - server-upgrades.md
       - s3-compatibility.md
       - performance.md
+      - resources.md
       - repository/CHANGELOG.md
   - Develop:
       - repository/CONTRIBUTING.md

@@ -7,18 +7,14 @@ import subprocess
 import sys
 
 _RUNS, _ROUNDS = "--runs 5 --seconds 3", "--rounds 5 --seconds 3"
+_DEFAULTS = f"defaults {_RUNS} --conc 1,32 --sizes 4k,16m --file-mib 0"
 COMMANDS = {
-    "one-disk": f"defaults {_RUNS} --conc 1,32 --file-mib 0",
-    "four-disks": f"defaults {_RUNS} --conc 1,32 --file-mib 0 --drives 4 --peers minio",
+    "one-disk": _DEFAULTS,
+    "four-disks": f"{_DEFAULTS} --drives 4 --peers minio",
     "hard-disk": f"hard_disk {_RUNS}",
     "between-hosts": f"between_hosts {_RUNS} --tls --sizes 4k,16m",
-    "encryption": f"encryption {_ROUNDS}",
-    "compression": f"compression {_ROUNDS} --only speed",
-    "audit": f"audit {_ROUNDS}",
-    "quota": f"quota {_ROUNDS}",
-    "rate-limit": f"rate_limit {_ROUNDS}",
     "start": "startup --rounds 5",
-    "minio-volume": "minio_volume --runs 5 --objects 30000",
+    "encryption": f"encryption {_ROUNDS}",
 }
 
 

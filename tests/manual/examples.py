@@ -23,6 +23,7 @@ REFERENCE = {
     "performance.md",
     "python-api.md",
     "release-check.md",
+    "resources.md",
     "s3-compatibility.md",
     "space.md",
     "security.md",

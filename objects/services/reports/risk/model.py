@@ -12,7 +12,7 @@ from typing import Any, NamedTuple
 from objstore_core.base.errors import InvalidArgument
 
 YEAR_S = 365 * 86_400
-# How long writes pause when a host other than the primary's is lost (docs/performance.md).
+# How long writes pause when a host other than the primary's is lost (docs/resources.md).
 _OTHER_HOST_PAUSE_S = 1.4
 
 
