@@ -6,7 +6,7 @@ import argparse
 import subprocess
 import sys
 
-_RUNS, _ROUNDS = "--runs 5 --seconds 3", "--rounds 5 --seconds 3"
+_RUNS = "--runs 5 --seconds 3"
 _DEFAULTS = f"defaults {_RUNS} --conc 1,32 --sizes 4k,16m --file-mib 0"
 COMMANDS = {
     "one-disk": _DEFAULTS,
@@ -14,7 +14,6 @@ COMMANDS = {
     "hard-disk": f"hard_disk {_RUNS}",
     "between-hosts": f"between_hosts {_RUNS} --tls --sizes 4k,16m",
     "start": "startup --rounds 5",
-    "encryption": f"encryption {_ROUNDS}",
 }
 
 
