@@ -13,7 +13,6 @@ COMMANDS = {
     "four-disks": f"{_DEFAULTS} --drives 4 --peers minio",
     "hard-disk": f"hard_disk {_RUNS}",
     "between-hosts": f"between_hosts {_RUNS} --tls --sizes 4k,16m",
-    "start": "startup --rounds 5",
 }
 
 
