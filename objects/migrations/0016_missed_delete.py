@@ -10,7 +10,8 @@ CREATE TABLE missed_delete (
     version_id uuid,
     seq bigint NOT NULL,
     created timestamptz NOT NULL,
-    identity uuid
+    identity uuid,
+    bypasses_governance boolean
 );
 CREATE INDEX missed_delete_key ON missed_delete (bucket_id, key)
 """

@@ -2,10 +2,10 @@
 -- Such a delete is kept until the database has passed its next check, and is then repeated.
 
 -- `the_version` is NULL for the null version. The caller holds the key's lock.
-CREATE OR REPLACE FUNCTION record_missed_delete(the_bucket uuid, the_key text, the_version uuid) RETURNS void
+CREATE OR REPLACE FUNCTION record_missed_delete(the_bucket uuid, the_key text, the_version uuid, bypass boolean) RETURNS void
 LANGUAGE sql AS $$
-    INSERT INTO missed_delete (id, bucket_id, key, version_id, seq, created)
-    VALUES (gen_random_uuid(), the_bucket, the_key, the_version, nextval('version_seq'), clock_timestamp())
+    INSERT INTO missed_delete (id, bucket_id, key, version_id, bypasses_governance, seq, created)
+    VALUES (gen_random_uuid(), the_bucket, the_key, the_version, bypass, nextval('version_seq'), clock_timestamp())
 $$;
 
 -- The same for a delete that replication brought, which names a version by its id at the source.
@@ -24,8 +24,8 @@ CREATE OR REPLACE FUNCTION missed_delete_means(
        AND -rank < seq AND last_modified <= created
 $$;
 
--- Repeat a delete and forget it. Returns whether that removed a version. A locked version stays, and a delete waits
--- while its bucket takes no writes. The caller keeps other writers away from the key.
+-- Repeat a delete and forget it. Returns whether that removed a version. A lock that would have refused the delete keeps
+-- the version, and a delete waits while its bucket takes no writes. The caller keeps other writers away from the key.
 CREATE OR REPLACE FUNCTION repeat_missed_delete(missed missed_delete) RETURNS boolean LANGUAGE plpgsql AS $$
 DECLARE
     hidden version;
@@ -36,7 +36,8 @@ BEGIN
     WHERE same(v.bucket_id, missed.bucket_id) AND same(v.key, missed.key)
       AND missed_delete_means(missed.version_id, missed.identity, missed.seq, missed.created,
                               v.id, v.source_id, v.is_null, v.rank, v.last_modified)
-      AND (v.lock_hold OR retention_holds(v.lock_until)) IS NOT TRUE;
+      AND NOT v.lock_hold
+      AND (retention_holds(v.lock_until) IS NOT TRUE OR v.lock_mode = 'GOVERNANCE' AND missed.bypasses_governance);
     IF FOUND AND NOT (check_decision(jsonb_build_object('bucket', missed.bucket_id))).holds THEN
         RETURN false;
     END IF;
@@ -47,7 +48,9 @@ BEGIN
     IF missed.identity IS NOT NULL THEN  -- what replication does is not passed on
         PERFORM set_config('objstore.context', '["ReplicateObject", "system", "", "", "replication"]', true);
     END IF;
+    PERFORM set_config('objstore.bypass_governance', CASE WHEN missed.bypasses_governance THEN 'on' ELSE '' END, true);
     result := remove_version(hidden, now());
+    PERFORM set_config('objstore.bypass_governance', '', true);
     PERFORM set_config('objstore.context', own_context, true);
     INSERT INTO usage_delta VALUES (missed.bucket_id, result.bytes, result.objects, result.versions);
     RETURN true;

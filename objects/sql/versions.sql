@@ -182,7 +182,7 @@ BEGIN
         PERFORM mirror_cover_unseen(the_bucket, the_key, NULL, moment);
     END IF;
     IF versioning = '' AND old.id IS NULL AND conditions IS NULL THEN
-        PERFORM record_missed_delete(the_bucket, the_key, NULL);
+        PERFORM record_missed_delete(the_bucket, the_key, NULL, false);
     END IF;
     -- A condition upon nothing deletes nothing: no marker is made either.
     IF versioning = '' OR old.id IS NULL AND conditions IS NOT NULL THEN
@@ -244,7 +244,7 @@ BEGIN
     IF (old.id IS NULL OR the_id IS NULL) AND conditions IS NULL AND NOT body ? 'identity' THEN
         PERFORM mirror_cover_unseen(the_bucket, the_key, the_id, moment);
         IF old.id IS NULL THEN
-            PERFORM record_missed_delete(the_bucket, the_key, the_id);
+            PERFORM record_missed_delete(the_bucket, the_key, the_id, (body ->> 'bypass')::boolean);
         END IF;
     END IF;
     IF old.lock_mode = 'GOVERNANCE' THEN

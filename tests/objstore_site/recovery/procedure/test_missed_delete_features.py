@@ -7,6 +7,7 @@ import pytest
 from buckets import control
 from objects.services.tiers import control as tiers
 from objects.services.tiers import moves
+from objects.services.versions.delete import delete
 from objstore_core.base.io.streams import Whole
 from objstore_core.base.names import new_id
 from objstore_core.django_helpers import statements
@@ -16,6 +17,7 @@ from objstore_features.replication.formats.manifest import Manifest
 from objstore_features.replication.receiving.receive import commit
 from tests.objstore_site.recovery.procedure.test_merging import change
 from tests.support.journals import copy_changes
+from tests.support.namespace import acting
 from tests.support.older_pages import hidden_version
 
 LOCKS = {
@@ -43,23 +45,26 @@ def repair(request, source, copy):
     return run
 
 
-def miss(source, bucket, key):
+def miss(source, bucket, key, **options):
     version = statements.one("SELECT id FROM version WHERE key = %s", key)
     with hidden_version(version):
-        source.do(bucket, "delete", key, version.hex)
+        found = source.do(bucket, "look")
+        source.run(delete(bucket.store, *acting(found), key, version.hex, **options))
 
 
-def test_a_locked_version_stays_and_its_delete_is_forgotten(source, repair):
+def test_a_delete_is_forgotten_if_a_lock_would_have_refused_it(source, repair):
     bucket = source.bucket("Enabled")
     control.set_object_lock(source.do(bucket, "look").bucket.id, None)
     for key, lock in LOCKS.items():
-        source.do(bucket, "put", key, b"1")
-        change(source, bucket, key, lock)
-        miss(source, bucket, key)
+        for name in (key, f"{key}, bypass"):
+            source.do(bucket, "put", name, b"1")
+            change(source, bucket, name, lock)
+            miss(source, bucket, name, bypass_governance=name != key)
 
     query = repair()
 
-    assert {key for (key,) in query("SELECT key FROM version")} == LOCKS.keys() - {"expired"}
+    kept = {"compliance", "compliance, bypass", "governance", "held", "held, bypass"}
+    assert {key for (key,) in query("SELECT key FROM version")} == kept
     assert query("SELECT FROM missed_delete") == []
 
 
