@@ -8,6 +8,7 @@ import re
 import struct
 from pathlib import Path
 
+from objstore_core.base.config import environment
 from storage_nodes.volumes import block_devices, hardware_ids, mounts
 from storage_nodes.volumes.hardware_ids import attributes
 
@@ -23,6 +24,7 @@ _OVERRIDES = {
     "wwids": {"serials", "drivers", "machine", "adapters"},
     "serials": {"drivers", "machine", "adapters"},
     "machine": {"adapters"},
+    "virtual_machine": {"virtual_adapters"},
 }
 # The named drivers count their disks with letters, which can change at a reboot.
 _DRIVER = re.compile(r"sd|vd|xvd|dasd|scini|[a-z]*")
@@ -68,7 +70,10 @@ def of_devices(mount: mounts.Mount) -> Fingerprint:
     }
     # Network storage follows a container to another machine.
     if drivers & _LOCAL_DRIVERS or mount.kind in ("zfs", "overlay"):
-        found |= hardware_ids.of_machine()
+        found |= (machine := hardware_ids.of_machine())
+        # No disk id overrides these. A pod's volume follows it to other virtual machines.
+        if hardware_ids.is_emulated(stack) and "KUBERNETES_SERVICE_HOST" not in environment():
+            found |= {f"virtual_{name}": values for name, values in machine.items()}
     return {name: "\n".join(sorted(values)) for name, values in found.items() if values}
 
 

@@ -16,6 +16,7 @@ _UNIQUE_WWIDS = ("naa.", "eui.", "uuid.")
 _SLOT = re.compile(
     r"drive-.*|QM\d+|(lxd|incus)_.*|\d\d0{17}1|VM[wW]are NVME.\d+|persistent-disk-\d+|[0\s]*"
 )
+_HYPERVISOR = re.compile(r"qemu|vmware|vbox|orcl-vbox|bhyve|msft|google|virtual", re.IGNORECASE)
 _VPD_HEADER_BYTES = 4
 _PERMANENT_ADDRESS = "0"
 
@@ -32,6 +33,13 @@ def of_disks(stack: list[Path]) -> dict[str, list[str]]:
         "wwids": [one for one in wwids if one.startswith(_UNIQUE_WWIDS)],
         "serials": [one for one in serials if not _SLOT.fullmatch(one)],
     }
+
+
+def is_emulated(stack: list[Path]) -> bool:
+    """Whether a hypervisor provides one of these disks, so that a clone may keep its ids."""
+    names = attributes(stack, "device/vendor", "device/model")
+    is_paravirtual = any(one.name.startswith(("vd", "xvd")) for one in stack)
+    return is_paravirtual or any(map(_HYPERVISOR.match, names))
 
 
 def of_machine() -> dict[str, list[str]]:

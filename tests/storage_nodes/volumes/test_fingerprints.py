@@ -12,6 +12,12 @@ MAC = "../class/net/eth0/address"
 ADAPTER = {"../class/net/eth0/device/vendor": "1af4", "../class/net/eth0/addr_assign_type": "0"}
 XEN = {"../hypervisor/type": "xen", "../class/dmi/id/sys_vendor": "Xen"}
 VPD = "\0P\0\n"
+EMULATED = GUEST | {"wwid": "naa.6000c29", "device/vendor": "VMware  "}
+
+
+@pytest.fixture(autouse=True)
+def outside_a_pod(monkeypatch):
+    monkeypatch.delenv("KUBERNETES_SERVICE_HOST", raising=False)
 
 
 @pytest.mark.parametrize(
@@ -47,6 +53,12 @@ VPD = "\0P\0\n"
         (XEN | ADAPTER | {MACHINE: "same"}, MAC, "", False),
         (XEN | ADAPTER | {MAC: "same"}, MACHINE, "", True),
         (GUEST | {"serial": "volume"}, MACHINE, "", True),
+        (GUEST | {"serial": "vol1", "device/model": "Amazon Elastic"}, MACHINE, "", True),
+        (GUEST | {"serial": "data", "device/model": "QEMU HARDDISK"}, MACHINE, "", False),
+        (GUEST | {"slaves/vdb/serial": "data"}, MACHINE, "", False),
+        (EMULATED, MACHINE, "", False),
+        (EMULATED | ADAPTER, MAC, "", False),
+        (EMULATED | ADAPTER | {MACHINE: "same"}, MAC, "", True),
         ({"slaves/sdb/wwid": "naa.1"}, "slaves/sdc/wwid", "naa.5000", True),
         ({}, "device/wwid", "t10.QEMU drive-scsi", True),
         ({}, "dm/uuid", "CRYPT-LUKS2-name", True),
@@ -75,6 +87,8 @@ def test_which_changes_make_a_clone(tmp_path, monkeypatch, common, changing, pre
         ("zfs - here", "zfs - there", False),
         ("sda - here", "sdb naa.1 here", True),
         ("sda naa.1 here", "vdb naa.1 there", True),
+        ("vda naa.1 here", "vda naa.1 there", False),
+        ("vda naa.1 node1", "vdb naa.1 node2", True),
         ("nbd0 - here", "nbd1 - there", True),
         ("drbd1000 - here", "drbd1000 - there", True),
         ("scinia - here", "scinib - there", True),
@@ -85,6 +99,8 @@ def test_which_changes_make_a_clone(tmp_path, monkeypatch, common, changing, pre
 def test_sides_that_know_different_ids(tmp_path, monkeypatch, original, later, is_same):
     def fingerprint(description):
         device, wwid, machine = description.split()
+        if machine.startswith("node"):
+            monkeypatch.setenv("KUBERNETES_SERVICE_HOST", "127.0.0.1")
         sysfs = tmp_path / description
         for name, text in {f"{device}/wwid": wwid, "class/dmi/id/product_uuid": machine}.items():
             (sysfs / name).parent.mkdir(parents=True)
