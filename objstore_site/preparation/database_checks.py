@@ -10,7 +10,7 @@ import psycopg
 from objstore_core.base import notices
 from objstore_core.base.db.conninfo import Connection
 from objstore_core.base.db.damage import DatabaseDamaged, is_suspicious
-from objstore_site.embedded import postgres_failure
+from objstore_site.embedded import default_databases, postgres_failure
 from objstore_site.home.directory import Home
 from objstore_site.schema import newer_release
 from objstore_site.startup.facts import Facts, Server
@@ -21,12 +21,6 @@ from storage_nodes.journal.rebuild.directories import opened
 SMALL_DATABASE_BYTES = 100 << 20
 # In a large database, this still covers the catalog and, as a rule, identities and policies.
 SMALL_TABLE_BYTES = 2 << 20
-# The store keeps nothing in these, but their damage fails every backup.
-_BAD_NEIGHBOURS = """
-SELECT datname FROM pg_stat_database
- WHERE datname IN ('postgres', 'template0', 'template1')
-   AND (checksum_failures > 0 OR datid = ANY (%s::oid[]))
-"""
 
 
 def check_pages(facts: Facts, say: Callable[[str], None]) -> Facts:
@@ -42,7 +36,8 @@ def check_pages(facts: Facts, say: Callable[[str], None]) -> Facts:
         for line in (repairs := pages.verify(connection, max_table_bytes=limit)):
             say(line)
         if facts.can_replace_database:
-            _check_neighbours(connection, facts)
+            log = Home(facts.home.path).logs / "postgresql.log"
+            default_databases.raise_known_damage(connection, log if facts.home.is_running else None)
         database.report_repairs(connection, repairs)
         if facts.home.is_running and (repairs or signal.exists()):
             # Writes may have trusted the index, and only the journal reveals an outdated row.
@@ -60,13 +55,6 @@ def check_rows(facts: Facts, say: Callable[[str], None]) -> None:
         for line in database.check(Directories(directories), with_pages=False).repairs:
             say(line)
         database.queue_scrub_for_bad_copies(Directories(directories))
-
-
-def _check_neighbours(connection: Connection, facts: Facts) -> None:
-    log = Home(facts.home.path).logs / "postgresql.log"
-    logged = postgres_failure.databases_that_failed_a_backup(log) if facts.home.is_running else []
-    for (name,) in connection.execute(_BAD_NEIGHBOURS, [logged]):
-        raise DatabaseDamaged(f"A page of the server's database {name} fails its checksum.")
 
 
 def _is_small(connection: Connection) -> bool:

@@ -43,6 +43,34 @@ def test_a_zeroed_page_is_repaired_without_a_command(copies, rebuilds):
         assert_serves_everything(cluster, primary)
 
 
+def test_a_bad_page_in_a_template_stops_only_one_backup():
+    with cluster_of_hosts() as cluster:
+        first = cluster.found()
+        for host in [cluster.join(wait=False), cluster.join(wait=False)]:
+            host.wait_until_ready()
+        assert cluster.settled() is first
+        fill(cluster)
+        epoch, data = first.view.roster.epoch, Home(first.home).database
+        inode = data.stat().st_ino
+        [(template,)] = first.sql("SELECT oid FROM pg_database WHERE datname = 'template0'")
+        with (data / f"base/{template}/2602").open("r+b") as file:
+            file.seek(4096)
+            file.write(b"\x55" * 512)
+
+        assert first.command("backup", "create", within_s=300).returncode
+
+        def is_replaced():
+            return any(one.stat().st_ino != inode for one in first.home.glob("postgresql"))
+
+        wait_for(is_replaced, "a new copy", within_s=300, tail=cluster.log_tail)
+        primary = cluster.settled()
+        assert primary is not first
+        assert primary.view.roster.epoch == epoch
+        assert_serves_everything(cluster, primary)
+        backup = primary.command("backup", "create", within_s=300)
+        assert backup.returncode == 0, backup.stderr
+
+
 def test_a_damaged_standby_is_cloned_again_and_a_catalog_lost_everywhere_is_rebuilt():
     with cluster_of_hosts(SMALL_CACHE) as cluster:
         first = cluster.found()
