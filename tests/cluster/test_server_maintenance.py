@@ -10,19 +10,18 @@ from objstore_site.home.directory import Home
 from tests.cluster.test_rolling_upgrade import Load
 from tests.support.hosts import cluster_of_hosts
 from tests.support.local_store import wait_for
+from tests.support.postgres_servers import fetch_major
 
 OLD = programs.POSTGRESQL - 1
 pytestmark = [
     pytest.mark.cluster,
     pytest.mark.extended,
     pytest.mark.timeout(2400),
-    pytest.mark.skipif(
-        not (programs.DEBIAN / f"{OLD}/bin/postgres").exists(), reason=f"needs postgresql-{OLD}"
-    ),
 ]
 
 
 def test_a_cluster_is_upgraded_and_rotates_its_password_when_a_host_is_removed():
+    fetch_major(OLD)
     with cluster_of_hosts() as cluster:
         first = cluster.new_host()
         EmbeddedPostgres(Home(first.home).database, first.home / "run").initialize(OLD)

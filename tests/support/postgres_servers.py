@@ -1,9 +1,11 @@
 """Statements and faults for a test's own `EmbeddedPostgres`."""
 
 import signal
+from unittest.mock import patch
 
 import psycopg
 
+from objstore_site.embedded import programs
 from tests.support.local_store import wait_for
 
 
@@ -27,3 +29,14 @@ def start_and_promote(server):
     server.start()
     execute(server, "SELECT pg_promote(false)")
     wait_for(lambda: not execute(server, "SELECT pg_is_in_recovery()"), "the promotion")
+
+
+def fetch_major(major):
+    """Make the stores of this environment use conda-forge's build of an older PostgreSQL.
+
+    The machine's build may be from a later round of minor releases than the fetched server,
+    which then refuses its schema.
+    """
+    programs.postgresql.cache_clear()
+    with patch.object(programs, "_machines_postgresql", dict):
+        programs.postgresql(major)

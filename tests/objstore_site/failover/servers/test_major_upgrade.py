@@ -15,15 +15,13 @@ from objstore_site.home.directory import Home
 from objstore_site.hosts.postgres_upgrade import upgrade
 from objstore_site.system.complaint import Complaint
 from objstore_site.system.installation import REPOSITORY
-from tests.support.postgres_servers import crash
+from tests.support.postgres_servers import crash, fetch_major
 
 OLD, NEW = programs.POSTGRESQL - 1, programs.POSTGRESQL
 
 
-@pytest.mark.skipif(
-    not (programs.DEBIAN / f"{OLD}/bin/postgres").exists(), reason=f"needs postgresql-{OLD}"
-)
 def test_a_linked_database_that_crashed_is_upgraded_with_its_rows(root):
+    fetch_major(OLD)
     config, home = Config.from_env({"OBJSTORE_HOME": str(root / "home")}), Home(root / "home")
     home.prepare()
     home.database_entry.symlink_to(root / "ssd")
