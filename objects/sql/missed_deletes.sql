@@ -15,6 +15,22 @@ LANGUAGE sql AS $$
     VALUES (gen_random_uuid(), the_bucket, the_key, the_identity, nextval('version_seq'), clock_timestamp())
 $$;
 
+-- The same for a delete that another cell sent, where the version has the same id.
+CREATE OR REPLACE FUNCTION record_missed_mirror_delete(sent version, bypass boolean) RETURNS void
+LANGUAGE sql AS $$
+    INSERT INTO missed_delete (id, bucket_id, key, identity, is_mirrored, bypasses_governance, seq, created)
+    VALUES (gen_random_uuid(), sent.bucket_id, sent.key, sent.id, true, bypass, nextval('version_seq'), clock_timestamp())
+$$;
+
+-- A delete waits while its bucket is closed. A replaced home still owes it to the new one, and a copy follows its home.
+-- No lease is needed, because the delete has already been acknowledged.
+CREATE OR REPLACE FUNCTION missed_delete_waits(missed missed_delete) RETURNS boolean LANGUAGE sql STABLE AS $$
+    SELECT EXISTS (
+        SELECT FROM bucket_document WHERE bucket_id = missed.bucket_id AND (
+            kind = 'conflict'
+            OR kind = 'cell_role' AND body <> 'diverged' AND (missed.is_mirrored AND body IN ('standby', 'incoming')) IS NOT TRUE))
+$$;
+
 -- Whether a delete meant this version of its key. The version must be older both by the sequence and by the clock.
 CREATE OR REPLACE FUNCTION missed_delete_means(
     named uuid, identity uuid, seq bigint, created timestamptz,
@@ -25,10 +41,11 @@ CREATE OR REPLACE FUNCTION missed_delete_means(
 $$;
 
 -- Repeat a delete and forget it. Returns whether that removed a version. A lock that would have refused the delete keeps
--- the version, and a delete waits while its bucket takes no writes. The caller keeps other writers away from the key.
+-- the version. The caller keeps other writers away from the key.
 CREATE OR REPLACE FUNCTION repeat_missed_delete(missed missed_delete) RETURNS boolean LANGUAGE plpgsql AS $$
 DECLARE
     hidden version;
+    is_locked boolean;
     result commit_outcome;
     own_context text := coalesce(current_setting('objstore.context', true), '');
 BEGIN
@@ -36,16 +53,20 @@ BEGIN
     WHERE same(v.bucket_id, missed.bucket_id) AND same(v.key, missed.key)
       AND missed_delete_means(missed.version_id, missed.identity, missed.seq, missed.created,
                               v.id, v.source_id, v.is_null, v.rank, v.last_modified)
-      AND NOT v.lock_hold
-      AND (retention_holds(v.lock_until) IS NOT TRUE OR v.lock_mode = 'GOVERNANCE' AND missed.bypasses_governance);
-    IF FOUND AND NOT (check_decision(jsonb_build_object('bucket', missed.bucket_id))).holds THEN
+      AND (missed.is_mirrored IS NOT TRUE OR v.id = missed.identity);
+    is_locked := hidden.lock_hold OR retention_holds(hidden.lock_until) IS TRUE
+                 AND (hidden.lock_mode = 'GOVERNANCE' AND missed.bypasses_governance) IS NOT TRUE;
+    IF FOUND AND NOT is_locked AND missed_delete_waits(missed) THEN
         RETURN false;
     END IF;
     DELETE FROM missed_delete WHERE id = missed.id;
     IF NOT FOUND OR hidden.id IS NULL THEN
         RETURN false;
+    ELSIF is_locked THEN
+        PERFORM mirror_retract_delete(hidden);
+        RETURN false;
     END IF;
-    IF missed.identity IS NOT NULL THEN  -- what replication does is not passed on
+    IF missed.identity IS NOT NULL AND missed.is_mirrored IS NOT TRUE THEN  -- what replication does is not passed on
         PERFORM set_config('objstore.context', '["ReplicateObject", "system", "", "", "replication"]', true);
     END IF;
     PERFORM set_config('objstore.bypass_governance', CASE WHEN missed.bypasses_governance THEN 'on' ELSE '' END, true);

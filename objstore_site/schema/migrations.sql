@@ -5246,7 +5246,8 @@ CREATE TABLE missed_delete (
     seq bigint NOT NULL,
     created timestamptz NOT NULL,
     identity uuid,
-    bypasses_governance boolean
+    bypasses_governance boolean,
+    is_mirrored boolean
 );
 CREATE INDEX missed_delete_key ON missed_delete (bucket_id, key);
 

@@ -164,7 +164,7 @@ class Sender:
     def _send(self, batch: list[PendingItem]) -> None:
         versions, uploads, gone = self._read(batch)
         absent = [(row["id"], row["key"]) for row in gone if row["kind"] == PendingItem.VERSION]
-        if len(tombstones.find(self.mirror.bucket_id, absent)) < len(absent):
+        if not tombstones.prove_deleted(self.mirror.bucket_id, absent):
             self.require_all_rows()
         self.note_uses(versions)
         failed = self._send_new_names([*gone, *(row for row in versions if row["is_marker"])])

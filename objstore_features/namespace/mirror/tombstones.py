@@ -21,6 +21,14 @@ _FIND = """
 SELECT x.id, t.is_expiry FROM unnest(%s::uuid[], %s::text[]) AS x (id, key), LATERAL (
     SELECT is_expiry FROM namespace_tombstone WHERE id = tombstone_id(%s, x.key, x.id) OFFSET 0) t
 """
+# The tombstone of a delete that found nothing has no lock, whatever the version had.
+_UNCHECKED_LOCK = """
+SELECT FROM bucket b, unnest(%s::uuid[], %s::text[]) AS x (id, key), LATERAL (
+    SELECT FROM missed_delete
+     WHERE same(bucket_id, b.id) AND same(key, x.key) AND version_id = x.id LIMIT 1) m, LATERAL (
+    SELECT * FROM namespace_tombstone WHERE id = tombstone_id(b.id, x.key, x.id) OFFSET 0) t
+WHERE b.id = %s AND b.object_lock AND t.lock_until IS NULL AND t.hold_changed_at IS NULL LIMIT 1
+"""
 _VERDICTS = """
 SELECT sent.id, mirror_stays_deleted(sent, %s::timestamptz)
 FROM jsonb_populate_recordset(NULL::version, %s::jsonb) sent
@@ -45,6 +53,14 @@ def find(bucket_id: UUID | str, versions: Sequence[Sequence[str]]) -> dict[str, 
         return {}
     ids, keys = ([one[column] for one in versions] for column in (0, 1))
     return {str(id_): by_job for id_, by_job in statements.rows(_FIND, ids, keys, bucket_id)}
+
+
+def prove_deleted(bucket_id: UUID, versions: Sequence[Sequence[str]]) -> bool:
+    """Whether each has a tombstone, and damage cannot have hidden its lock from the delete."""
+    if len(find(bucket_id, versions)) < len(versions):
+        return False
+    ids, keys = ([one[column] for one in versions] for column in (0, 1))
+    return not (versions and statements.rows(_UNCHECKED_LOCK, ids, keys, bucket_id))
 
 
 def staying_deleted(bucket_id: str, rows: list[Row], unsent_since: str | None) -> dict[str, bool]:

@@ -59,6 +59,17 @@ BEGIN
 END
 $$;
 
+-- Damage hid a locked version from a delete, which other copies may have followed.
+CREATE OR REPLACE FUNCTION mirror_retract_delete(kept version) RETURNS void LANGUAGE plpgsql AS $$
+BEGIN
+    DELETE FROM namespace_tombstone WHERE id = tombstone_id(kept.bucket_id, kept.key, kept.id);
+    INSERT INTO namespace_pending AS p (mirror_id, item_id, kind, key, size)
+    SELECT id, kept.id, 'version', kept.key, kept.size FROM namespace_mirror
+    WHERE bucket_id = kept.bucket_id AND purpose IN ('standby', 'move', 'merge')
+    ON CONFLICT (mirror_id, item_id) DO UPDATE SET changes = p.changes + 1;
+END
+$$;
+
 -- Keeps the other copy from offering a version again.
 CREATE OR REPLACE FUNCTION mirror_decline(sent version) RETURNS void LANGUAGE sql AS $$
     INSERT INTO namespace_tombstone (id, bucket_id)
@@ -148,6 +159,7 @@ BEGIN
     IF body ->> 'action' = 'delete' THEN
         IF old.id IS NULL THEN
             PERFORM mirror_decline(sent);
+            PERFORM record_missed_mirror_delete(sent, false);
         ELSIF old.lock_hold OR retention_holds(old.lock_until) THEN
             PERFORM mirror_conflict(old, 'was deleted in one cell and locked in the other. It stays.');
         ELSE
@@ -192,6 +204,7 @@ BEGIN
     END IF;
     IF result.outcome = 'done' AND NOT stays_deleted THEN
         DELETE FROM namespace_tombstone WHERE id = tombstone_id(sent.bucket_id, sent.key, sent.id);
+        DELETE FROM missed_delete WHERE same(bucket_id, sent.bucket_id) AND same(key, sent.key) AND sent.id IN (version_id, identity);
         PERFORM mirror_conflict(sent, 'was deleted in one cell and locked in the other. It stays.');
     END IF;
     result.bytes := result.bytes + replaced.bytes;

@@ -73,7 +73,8 @@ BEGIN
         ORDER BY rank DESC LIMIT 1));
     DELETE FROM namespace_tombstone WHERE id = tombstone_id(made.bucket_id, made.key, made.id);
     -- Another cell's rank and clock cannot tell whether this version is older than a delete here.
-    DELETE FROM missed_delete WHERE same(bucket_id, made.bucket_id) AND same(key, made.key);
+    DELETE FROM missed_delete WHERE same(bucket_id, made.bucket_id) AND same(key, made.key)
+        AND (is_mirrored IS NOT TRUE OR identity = made.id);
     INSERT INTO version VALUES (made.*);
     PERFORM add_extents(made.id, NULL, extents);
     INSERT INTO change (kind, bucket_id, key, seq, body) VALUES (
@@ -192,6 +193,7 @@ BEGIN
         -- It never arrived here, but a home that goes back in time may have it again.
         IF old.id IS NULL THEN
             PERFORM mirror_decline(jsonb_populate_record(NULL::version, sent));
+            PERFORM record_missed_mirror_delete(jsonb_populate_record(NULL::version, sent), true);
         END IF;
         -- Replacing a null version is no change of its own, so its successor's end must remove it.
         IF (body ->> 'has_no_null')::boolean THEN
