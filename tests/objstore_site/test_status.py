@@ -54,6 +54,8 @@ def report_of(cluster, serving=SERVING):
         ("segments", {"degraded": 2, "spare_drives": 1}, "degraded", 3, "of 1 physical disk."),
         ("metadata", {"synchronous_standbys": 0}, "healthy", 0, "depends on its own disk"),
         ("stored", {"journal": {"drives": None}}, "warning", 0, "loss of 2 physical disks"),
+        ("stored", {"levels": [{"drives": 0, "segments": 1}]}, "warning", 0, "no redundancy"),
+        ("stored", {"levels": [{"drives": 0, "segments": 0}]}, "healthy", 0, "of 2 physical disks"),
         ("observed", {"fresh": False}, "degraded", 3, "dispatcher"),
         (
             "observed",
