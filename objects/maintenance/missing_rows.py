@@ -2,7 +2,7 @@
 
 from __future__ import annotations
 
-from collections.abc import Iterable
+from collections.abc import Iterable, Sequence
 from uuid import UUID
 
 from django.db import transaction
@@ -29,6 +29,19 @@ SELECT EXISTS (SELECT FROM extent e LEFT JOIN part p ON p.id = e.part_id
                 WHERE e.part_id IS NOT NULL AND p.ctid IS NULL)
     OR EXISTS (SELECT FROM part p LEFT JOIN upload u ON u.id = p.upload_id WHERE u.ctid IS NULL)
 """
+_IS_UNDER_ITS_KEY = """
+SELECT EXISTS (SELECT FROM unnest(%s::uuid[], %s::text[]) AS x (id, key), LATERAL (
+    SELECT FROM version v WHERE same(v.bucket_id, %s) AND same(v.key, x.key)
+       AND (v.id = x.id) IS TRUE LIMIT 1) found)
+"""
+_HAS_MISSED_DELETE = """
+SELECT EXISTS (SELECT FROM missed_delete m, LATERAL (
+    SELECT FROM version v WHERE same(v.bucket_id, m.bucket_id) AND same(v.key, m.key)
+       AND (m.is_mirrored IS NOT TRUE OR v.id = m.identity)
+       AND missed_delete_means(m.version_id, m.identity, m.seq, m.created,
+                               v.id, v.source_id, v.is_null, v.rank, v.last_modified) LIMIT 1) found
+ WHERE m.bucket_id = %s)
+"""
 
 
 @transaction.atomic
@@ -49,6 +62,17 @@ def require_current(bucket_ids: Iterable[UUID], version_ids: Iterable[object] = 
 def require_all_uploads() -> None:
     """Raises `NotYet` if rows of open uploads or their parts are lost. Use no transaction."""
     _wait_if(statements.one(_LACKS_UPLOAD_ROWS), "lacks rows of open uploads")
+
+
+def require_absent(bucket_id: UUID, versions: Sequence[tuple[str, str]]) -> None:
+    """For ids and keys that were not found by id. Raises `NotYet` if the keys' index has one."""
+    ids, keys = ([one[column] for one in versions] for column in (0, 1))
+    _wait_if(statements.one(_IS_UNDER_ITS_KEY, ids, keys, bucket_id), "has indexes that disagree")
+
+
+def require_deletes_repeated(bucket_id: UUID) -> None:
+    """Raises `NotYet` if the bucket has a version that damage hid from its delete."""
+    _wait_if(statements.one(_HAS_MISSED_DELETE, bucket_id), "has missed a delete")
 
 
 def _wait_if(is_wrong: bool, finding: str) -> None:

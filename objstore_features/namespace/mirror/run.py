@@ -15,6 +15,7 @@ from django.db.models.functions import Now
 
 from buckets.directory import DIVERGED, FENCED, FORMER, INCOMING
 from buckets.models import Bucket, NamespaceEntry
+from objects.maintenance import missing_rows
 from objstore_core.base import failpoints
 from objstore_core.base.errors import (
     CellUnavailable,
@@ -145,6 +146,9 @@ def _send_unmerged(sender: Sender) -> Iterator[None]:
         holdings.update(sent_settings=None, home_settings=None, replication_deletes=None)
     yield from _send_all(sender)
     sender.require_all_rows()
+    missing_rows.require_deletes_repeated(mirror.bucket_id)
+    if not tracking.catch_up(_CATCH_UP_S):  # a check may just have repeated one
+        raise OperationAborted("An open transaction is holding up the change feed.")
     with roles.locked(mirror.bucket_id) as (bucket, role):
         rows = Mirror.objects.filter(pk=mirror.pk, purpose=Purpose.MERGE, scan__isnull=True)
         if rows.exists() and role == DIVERGED and not sender.pending.exists():
@@ -179,6 +183,7 @@ def _move(here: Membership, mirror: Mirror, fence_s: float) -> Iterator[None]:
         yield from _send_all(sender)
         _require_settings(sender)
         sender.require_all_rows()
+        missing_rows.require_deletes_repeated(mirror.bucket_id)
         while not _is_nearly_done(sender):
             yield from _send_all(sender)
             yield

@@ -166,6 +166,7 @@ class Sender:
         absent = [(row["id"], row["key"]) for row in gone if row["kind"] == PendingItem.VERSION]
         if not tombstones.prove_deleted(self.mirror.bucket_id, absent):
             self.require_all_rows()
+            missing_rows.require_absent(self.mirror.bucket_id, absent)
         self.note_uses(versions)
         failed = self._send_new_names([*gone, *(row for row in versions if row["is_marker"])])
         versions = [row for row in versions if row["id"] not in failed]

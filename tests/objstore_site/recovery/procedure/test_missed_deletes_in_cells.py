@@ -1,5 +1,7 @@
 """Missed deletes in a bucket that has a copy in another cell."""
 
+from unittest.mock import Mock
+
 import pytest
 
 from buckets.directory import DIVERGED, STANDBY
@@ -8,7 +10,8 @@ from objstore_core.base.errors import InvalidBucketState
 from objstore_core.base.io.streams import Whole
 from objstore_core.base.names import new_id
 from objstore_core.django_helpers import statements
-from objstore_features.namespace.mirror import items, receiver, roles, tombstones
+from objstore_core.jobs.step import NotYet
+from objstore_features.namespace.mirror import items, receiver, roles, run, tombstones
 from objstore_features.namespace.mirror.sender import Sender
 from objstore_features.namespace.models import Holding, Mirror, PendingItem
 from tests.objstore_site.recovery.procedure.test_merging import change
@@ -114,7 +117,29 @@ def test_the_standby_keeps_a_locked_version_that_is_hidden_at_its_home(source, m
     with hidden_version(shared.id), pytest.raises(InvalidBucketState, match="fewer versions"):
         Sender(None, mirror, "west", merges=False).send_batch()
 
-    PendingItem.objects.all().delete()  # counting rows does not reveal every damaged index
+    monkeypatch.setattr(items, "versions", lambda *_: {})  # only the index of ids is damaged
+    with pytest.raises(NotYet, match="indexes that disagree"):
+        Sender(None, mirror, "west", merges=False).send_batch()
+
+    PendingItem.objects.all().delete()
     assert repeat_deletes() == 0
     assert str(PendingItem.objects.get().item_id) == shared.id
     assert not tombstones.find(shared.bucket.id, [(shared.id, "key")])
+
+
+def test_a_move_closes_its_bucket_only_after_the_deletes_were_repeated(source, monkeypatch):
+    shared, here = Shared(source), Mock(cells=["west"])
+    miss(source, shared.verbs, "key")
+    source.do(shared.verbs, "delete", "never written", new_id().hex)
+    mirror = Mirror.objects.create(bucket_id=shared.bucket.id, cell="west", purpose="move")
+    monkeypatch.setattr(run, "_send_all", lambda sender: ())
+    monkeypatch.setattr(run, "_is_nearly_done", lambda sender: True)
+    monkeypatch.setattr(run, "_close", close := Mock())
+
+    with pytest.raises(NotYet, match="missed a delete"):
+        list(run._move(here, mirror, 3))
+    assert not close.called
+
+    statements.rows("SELECT repeat_recovered_deletes()")
+    list(run._move(here, mirror, 3))
+    assert close.called
