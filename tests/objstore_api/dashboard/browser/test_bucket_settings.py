@@ -21,6 +21,7 @@ def sees(page, text):
     page.wait_for_load_state()
 
 
+@pytest.mark.extended
 def test_a_lifecycle_rule_is_previewed_saved_and_deleted(page, rest, bucket):
     rest("PUT", f"buckets/{bucket}/objects/logs/a", data=b"abc")
     page.goto(f"/ui/buckets/{bucket}/lifecycle/?rule=new")

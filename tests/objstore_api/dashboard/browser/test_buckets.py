@@ -197,6 +197,7 @@ def choose(page, name, action):
     page.locator(":popover-open").get_by_text(action, exact=True).click()
 
 
+@pytest.mark.extended
 def test_a_folder_is_sorted_paged_searched_downloaded_and_emptied(page, rest, bucket):
     rest("PUT", f"buckets/{bucket}/objects/a", data=b"a")
     rest("PUT", f"buckets/{bucket}/objects/z.png", data=image("PNG"))
@@ -225,6 +226,7 @@ def test_a_folder_is_sorted_paged_searched_downloaded_and_emptied(page, rest, bu
     sees(page, "103 deleted.")
 
 
+@pytest.mark.extended
 def test_a_rows_menu_copies_edits_renames_and_deletes(page, rest, bucket):
     for name in ("my draft", "final"):
         rest("PUT", f"buckets/{bucket}/objects/{name}", data=name)
@@ -258,6 +260,7 @@ def test_a_rows_menu_copies_edits_renames_and_deletes(page, rest, bucket):
 
 
 @pytest.mark.parametrize("browser", ["full"], indirect=True)
+@pytest.mark.extended
 def test_tables_json_and_pdf_are_previewed(page, rest, bucket):
     files = {"a.csv": "city;n\nLima;1\nCork;2\n", "a.json": '{"a":[1]}', "a.pdf": image("PDF")}
     for name, content in files.items():

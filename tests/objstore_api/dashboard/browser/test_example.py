@@ -18,6 +18,7 @@ def is_listening(port):
         return probe.connect_ex(("127.0.0.1", port)) == 0
 
 
+@pytest.mark.extended
 def test_an_upload_from_the_browser_is_recorded_by_the_task(
     store, anonymous_page, redis_url, tmp_path
 ):

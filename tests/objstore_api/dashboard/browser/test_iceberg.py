@@ -1,11 +1,13 @@
 """The tables of a warehouse."""
 
 import pyarrow as pa
+import pytest
 from playwright.sync_api import expect
 
 from tests.support.iceberg import connect
 
 
+@pytest.mark.extended
 def test_a_bucket_becomes_a_warehouse_and_shows_a_table(page, store, rest):
     rest("PUT", "buckets/lake", json={})
     page.goto("/ui/buckets/lake/tables/")

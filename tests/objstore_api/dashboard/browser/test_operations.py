@@ -93,6 +93,7 @@ def test_draining_a_drive(page, store, rest):
     assert_accessible(page)
 
 
+@pytest.mark.extended
 def test_what_if_is_drawn_on_the_map(page):
     page.goto("/ui/cluster/what-if/")
     page.get_by_role("checkbox", name="Drive 1", exact=True).check()
@@ -102,6 +103,7 @@ def test_what_if_is_drawn_on_the_map(page):
     assert_accessible(page)
 
 
+@pytest.mark.extended
 def test_the_memory_page_shows_the_gateways_pools(page):
     page.goto("/ui/cluster/memory/")
     expect(page.get_by_label("Memory in use for writes")).to_be_visible()

@@ -18,6 +18,7 @@ from tests.support.cells import (
 pytestmark = pytest.mark.cluster
 
 
+@pytest.mark.extended
 def test_a_trail_is_complete_after_a_move_a_stale_read_and_a_failover(east, west):
     bucket, vault = east.bucket(versioned=True), east.bucket(versioned=True)
     lock = {"enabled": True, "mode": "GOVERNANCE", "days": 1}

@@ -38,6 +38,7 @@ def test_a_person_who_leaves_a_group_loses_its_access_in_every_cell(east, west, 
         assert west.get("identity-accounts")["results"] == []
 
 
+@pytest.mark.extended
 def test_a_first_single_sign_on_works_away_from_the_directory(west):
     with running_issuer() as issuer, requests.Session() as browser:
         source = {"name": "sso", "kind": "oidc", "issuer": issuer.url, "client_id": "app"}

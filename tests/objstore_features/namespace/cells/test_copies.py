@@ -158,6 +158,7 @@ def test_a_rule_that_is_deleted_while_dormant_stays_deleted(east, west):
     assert east.sql(f"SELECT dormant FROM namespace_holding WHERE {OF_BUCKET}", bucket) == [({},)]
 
 
+@pytest.mark.extended
 def test_deletes_that_replication_has_not_sent_are_sent_by_the_new_home(east, west):
     bucket, remote = west.bucket(versioned=True), f"far-{secrets.token_hex(3)}"
     target = east.bucket(versioned=True)
@@ -231,6 +232,7 @@ def test_a_slow_last_step_gets_the_longer_fences(east, west):
     assert read(east.s3, bucket, "k") == b"data"
 
 
+@pytest.mark.extended
 def test_the_former_home_of_a_move_opens_when_the_target_is_lost_and_merges_it_later(east, west):
     bucket = east.bucket()
     for key in ("kept", "replaced", "deleted-east", "deleted-west"):

@@ -57,6 +57,7 @@ def test_eight_writers_lose_no_commit_to_a_killed_gateway_or_a_move(east, west):
     assert not set(refused) & set(found)
 
 
+@pytest.mark.extended
 def test_the_commits_of_both_sides_of_a_failover_are_kept(east, west):
     bucket = new_warehouse(west, protected(west, east))
     former, home = catalog_at(west, bucket), catalog_at(east, bucket)

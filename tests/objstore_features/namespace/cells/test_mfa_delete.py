@@ -42,6 +42,7 @@ def new_code(east):
     east.sql("DELETE FROM auth_user WHERE username = 'keeper'")
 
 
+@pytest.mark.extended
 def test_it_holds_after_a_move_and_a_failover(east, west, new_code):
     def delete(cell, key, **code):
         named = {"Bucket": bucket, "Key": key, "VersionId": versions[key]}

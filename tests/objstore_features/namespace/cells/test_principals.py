@@ -57,6 +57,7 @@ def test_a_deny_follows_a_renamed_user_in_the_home_and_the_standby(east, west):
     assert named_in(west, bucket) == named_in(east, bucket) == [f"{name}-2"]
 
 
+@pytest.mark.extended
 def test_a_cell_that_was_cut_off_follows_users_who_exchanged_their_names(east, west):
     iam, bucket = service("iam", east), west.bucket()
     (first, first_arn), (second, second_arn), (third, third_arn) = (new_user(iam) for _ in range(3))

@@ -67,6 +67,7 @@ def test_a_store_of_an_earlier_release_cannot_join_once_there_is_a_key(east, sft
         cells._present(token, {"name": "old", "region": "old", "addresses": ["127.0.0.1:1"]})
 
 
+@pytest.mark.extended
 def test_no_request_fails_while_the_bucket_moves(east, west, sftp):
     bucket, content, names = east.bucket(), os.urandom(9 << 20), []
     sftp.chdir(bucket)
