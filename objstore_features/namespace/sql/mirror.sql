@@ -104,6 +104,9 @@ BEGIN
     new := jsonb_populate_record(old, wanted);
     IF new.rank <> old.rank THEN
         PERFORM mirror_reserve_rank(new);
+        -- The other cell's rank must not put this version before a delete that it came after.
+        DELETE FROM missed_delete WHERE same(bucket_id, old.bucket_id) AND same(key, old.key)
+            AND seq <= -old.rank AND seq > -new.rank;
     END IF;
     PERFORM set_config('objstore.is_copy', 'on', true);
     UPDATE version SET (rank, headers, metadata, tags, acl, owner_id, lock_mode, lock_until, lock_hold,

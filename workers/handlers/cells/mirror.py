@@ -37,6 +37,9 @@ def mirror(subject: str, cursor: Any, context: Context) -> Iterator[Step]:
         rows.update(last_error=_TOO_SLOW)
         yield Step(done=done, cursor=[done, timeouts + 1])
         raise NotYet(_TOO_SLOW, after_s=RETRY_AFTER_S) from error
+    except NotYet as error:
+        rows.update(last_error=error.reason)
+        raise
     except StoreError as error:
         context.check()
         rows.update(last_error=error.message)

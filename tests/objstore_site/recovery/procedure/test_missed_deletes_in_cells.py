@@ -143,3 +143,14 @@ def test_a_move_closes_its_bucket_only_after_the_deletes_were_repeated(source, m
     statements.rows("SELECT repeat_recovered_deletes()")
     list(run._move(here, mirror, 3))
     assert close.called
+
+
+def test_another_cells_rank_does_not_put_a_version_before_an_earlier_delete(source):
+    shared = Shared(source)
+    statements.rows("SELECT record_missed_delete(bucket_id, key, id, false) FROM version")
+    silently("UPDATE version SET rank = -nextval('version_seq')")  # it arrived after the delete
+
+    amend = "SELECT mirror_amend(v, jsonb_build_object('rank', %s::bigint)) FROM version v"
+    statements.rows(amend, shared.row["rank"])
+
+    assert repeat_deletes() == 0
