@@ -89,6 +89,7 @@ def tie_up_outside_parties(store, stack):
     rest("POST", "job-types/transition/run", None)
 
 
+@pytest.mark.extended
 def test_a_lost_drive_is_repaired_while_every_outside_party_stalls():
     with ExitStack() as stack:
         store = stack.enter_context(running_store(SETTINGS))

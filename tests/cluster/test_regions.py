@@ -179,6 +179,7 @@ def test_encryption_and_locks_reach_another_region(regions):
     assert LOCK.items() <= ours.items()
 
 
+@pytest.mark.extended
 def test_locks_go_to_minio_and_come_from_it(regions, minio):
     east = regions[0]
     for s3, bucket in ((east.s3, "lock-out"), (minio, "lock-out"), (minio, "lock-in")):

@@ -50,6 +50,7 @@ def test_it_opens_after_an_upgrade_and_its_console_users_then_survive_a_rebuild(
     )
 
 
+@pytest.mark.extended
 def test_it_is_rebuilt_from_its_drives_alone(store):
     rebuild(store)
 

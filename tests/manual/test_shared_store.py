@@ -31,6 +31,9 @@ pytestmark = [
 EXTENDED = {
     *("access-logs.md", "audit.md", "iam.md", "iceberg.md", "inventory.md", "replication.md"),
     *("select.md", "sftp.md", "tiers.md", "websites.md"),
+    *("access-control.md", "apply.md", "compression.md", "encryption.md", "lifecycle.md"),
+    *("limits.md", "mfa.md", "object-lock.md", "object-operations.md", "swift.md"),
+    *("how-to/maintenance.md", "how-to/notifications.md"),
 }
 PAGES = [
     pytest.param(page, marks=[pytest.mark.extended] if page in EXTENDED else [])

@@ -7,6 +7,7 @@ import subprocess
 import sys
 from contextlib import ExitStack
 
+import pytest
 import requests
 
 from tests.support.local_store import free_ports, wait_for
