@@ -80,6 +80,7 @@ def test_rotate_over_tls_then_recover_from_an_export(tmp_path):
         first.stop()
         first.manage("keys", "export", *export)
         shutil.move(first.home / "drives", tmp_path)
+    shutil.rmtree(second.home)  # a drive is not taken from a home that still exists
 
     drives = [*tmp_path.glob("drives/*/*"), tmp_path / "drive"]
     with stopped_store() as restored:

@@ -174,8 +174,8 @@ async def test_every_combination_of_three_lost_shards_is_read(store):
     assert not wrong
 
 
-async @pytest.mark.extended
-def test_lost_shards_of_six_combinations_are_put_back(store):
+@pytest.mark.extended
+async def test_lost_shards_of_six_combinations_are_put_back(store):
     objects = await asyncio.to_thread(Objects, store, "repaired")
 
     for lost in REPAIRED:

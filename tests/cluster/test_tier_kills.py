@@ -73,5 +73,5 @@ def test_transfers_resume_after_kills_and_survive_a_rebuild(store, tmp_path):
     store.start()
     verified = json.loads(store.manage("cluster", "verify", "--json"))
     assert (verified["whole"], verified["remote"]["copies"]) == (True, 1)
-    shutil.rmtree(tier)
+    tier.rename(tier.with_name("lost"))  # at once, because the store renews its owner record
     assert s3.get_object(**WHERE)["Body"].read() == CONTENT

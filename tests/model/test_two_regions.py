@@ -3,13 +3,15 @@
 import pytest
 
 from objstore_core.tenants import credentials
+from storage_nodes.ownership import places
 from tests.model.regions import two_regions
 from tests.model.replicas import Walk
 from tests.support.in_process.replicating import add_remote
 
 
 @pytest.fixture
-def walk(django_db_blocker, tmp_path):
+def walk(django_db_blocker, tmp_path, monkeypatch):
+    monkeypatch.setattr(places, "CLAIM_WAIT_S", 0)  # replication would wait after each rebuild
     with two_regions(django_db_blocker, tmp_path) as regions:
         remotes = []
         for here, there in (regions, regions[::-1]):
