@@ -97,7 +97,7 @@ def test_damage_is_reported_and_a_second_disk_brings_a_second_copy(store):
         shard.seek(10_000)
         shard.write(bytes(100))
     store.manage("drive", "scrub", "1", "--wait")
-    assert "1 segment" in store.command("status").stdout
+    assert "data-lost" in store.command("status", "--json").stdout
     with pytest.raises((ClientError, ResponseStreamingError)):
         read(s3, ["damaged"])
     s3.delete_object(Bucket="files", Key="damaged")
@@ -106,7 +106,7 @@ def test_damage_is_reported_and_a_second_disk_brings_a_second_copy(store):
     (disk := store.home.with_name("disk")).mkdir()
     store.manage("drive", "add", str(disk))
     wait_for(lambda: store.sql("SELECT storage_policy FROM version") == [("rep-2-1-2",)], "copies")
-    wait_for(lambda: "segment" not in store.command("status").stdout, "the end of the damage")
+    wait_for(lambda: store.command("status").returncode == 0, "the end of the damage")
     assert read(s3, "a") == {"a": b"kept"}
 
 

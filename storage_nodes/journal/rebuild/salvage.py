@@ -44,8 +44,10 @@ SELECT {_SEGMENT_FIELDS} FROM jsonb_populate_record(NULL::segment, %s) ON CONFLI
 """
 _LAYOUT = "SELECT layout, epoch, drives, size FROM segment WHERE id = %s"
 _ADD_PLACEHOLDER = """
-INSERT INTO segment (id, storage_policy, layout, state, size, drives, sealed_at)
-VALUES (%s, 'rep-1', 'replicated', 'sealed', %s, '{0}', now())
+INSERT INTO segment (id, storage_policy, layout, state, size, drives, sealed_at,
+                     lost_ranges, lost_since)
+SELECT %s, 'rep-1', 'replicated', 'sealed', size, '{0}', now(), ARRAY[0, size], now()
+  FROM CAST(%s AS bigint) size
 """
 # With no length confirmed, repair reads each copy and completes the short ones.
 _TRIM = """
@@ -175,7 +177,7 @@ class Salvage:
             execute(
                 "UPDATE extent SET segment_id = %s WHERE id = ANY (%s)", (placeholder, [*absent])
             )
-            execute("SELECT owe('repair', %s)", [str(placeholder)])  # it records the loss
+            execute("SELECT owe('repair', %s)", [str(placeholder)])  # it narrows the lost range
         execute(_TRIM, [pack])
         return placeholder
 
