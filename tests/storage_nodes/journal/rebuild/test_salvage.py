@@ -118,6 +118,7 @@ def test_only_the_records_that_every_copy_lacks_are_lost(source):
     assert [located(one)[0] for one in (first, second, third)] == [pack.id, pack.id, lost]
     repairs = ask("SELECT subject::uuid FROM job WHERE family = 'repair'")
     assert set(repairs) == {(pack.id,), (lost,)}
+    assert ask("SELECT id FROM segment WHERE overlaps_loss(lost_ranges, size - 1, 1)") == [(lost,)]
     assert not are_older(source, paths)
 
 
