@@ -27,7 +27,7 @@ pytestmark = [
         not (shutil.which("curl") and shutil.which("jq")), reason="NOT TESTED: needs curl and jq"
     ),
 ]
-# These pages start the most commands.
+# These pages start too many commands for the time that CI has.
 EXTENDED = {
     *("access-logs.md", "audit.md", "iam.md", "iceberg.md", "inventory.md", "replication.md"),
     *("select.md", "sftp.md", "tiers.md", "websites.md"),
