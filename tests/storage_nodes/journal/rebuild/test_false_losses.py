@@ -1,0 +1,87 @@
+"""A short pack's record is not recorded as lost while a tier, a host or a drive may have it."""
+
+import errno
+import socket
+from pathlib import Path
+from unittest.mock import AsyncMock
+
+import pytest
+import urllib3
+
+from objects.services.tiers import control, moves, restore
+from objstore_core.base.errors import ConfigurationError, DataLost
+from objstore_core.django_helpers import statements
+from storage_nodes.journal.rebuild import directories, remote
+from tests.storage_nodes.journal.rebuild.test_salvage import copy_drives, cut, reconcile
+from tests.support.drives import SealedPack, ask, forget, located
+from tests.support.namespace import acting
+
+LOST = "SELECT version_id FROM lost_extents()"
+
+
+def restored_in_a_short_pack(source, tier):
+    """A bucket whose `key` is in a tier, and drives that lack the end of its restored copy."""
+    control.add("GLACIER", backend="filesystem", options={"location": str(tier)}, actor="test")
+    space, pack = source.bucket(""), SealedPack(source.storage, [5000, 6000])
+    record, content = list(pack.payloads.items())[-1]
+    source.run(space.put("key", content, storage_class="GLACIER"))
+    assert source.run(moves.transition(space.store, source.do(space, "look", "key")))
+    source.run(
+        restore.request(space.store, *acting(source.do(space, "look", "key")), "key", None, 1)
+    )
+    assert source.run(moves.update_restore(space.store, source.do(space, "look", "key")))
+    forget(version := statements.one("SELECT id FROM version"))
+    ask("UPDATE extent SET version_id = %s WHERE version_id = %s RETURNING id", version, record)
+    paths = copy_drives(source)
+    cut(paths, pack, located(version)[1] + 100, pack.drives)
+    return space, content, paths
+
+
+def test_a_version_is_not_lost_while_its_remote_copy_is_intact(source, tmp_path):
+    space, content, paths = restored_in_a_short_pack(source, tmp_path / "tier")
+
+    reconcile(source, paths)
+
+    assert ask(LOST) == []
+    space.segments.read = AsyncMock(side_effect=DataLost)  # as for a recorded loss
+    assert source.do(space, "get", "key") == content
+    statements.changed("UPDATE remote_copy SET problem = 'missing'")
+    assert ask(LOST) == ask("SELECT id FROM version")
+
+
+def whole_only_on_drive_3(source):
+    pack = SealedPack(source.storage, [5000, 6000])
+    paths = copy_drives(source)
+    cut(paths, pack, located(list(pack.payloads)[-1])[1], [1, 2])
+    return paths
+
+
+def test_a_read_that_times_out_is_no_loss(source, monkeypatch):
+    paths, real = whole_only_on_drive_3(source), Path.open
+
+    def failing(path, *arguments, **options):
+        if path.is_relative_to(paths[3] / "shards"):
+            raise OSError(errno.ETIMEDOUT, "Connection timed out")
+        return real(path, *arguments, **options)
+
+    monkeypatch.setattr(Path, "open", failing)
+
+    assert (reconcile(source, paths), ask(LOST)) == ([], [])
+
+
+def test_a_silent_host_is_not_taken_for_an_empty_one(source, monkeypatch):
+    paths = whole_only_on_drive_3(source)
+    (*local, last), _ = directories.open_all([paths[1], paths[2], paths[3]])
+    monkeypatch.setattr(remote, "_TIMEOUT", urllib3.Timeout(0.2))
+    with socket.create_server(("127.0.0.1", 0)) as silent:
+        host = remote.RemoteHost(f"http://127.0.0.1:{silent.getsockname()[1]}", bytes(32))
+        far = remote.RemoteDirectory(host, last.cluster, last.drive, str(last.path))
+        monkeypatch.setattr(directories, "open_all", lambda _: ([*local, far], {}))
+
+        with host.downloads:
+            with pytest.raises(ConfigurationError, match="timed out"):
+                reconcile(source, paths)
+
+            last.survey()  # this time, the host falls silent only after its survey
+            far.shards, far.trashed, far.damaged, far.survey = last.shards, {}, {}, lambda: None
+            assert (reconcile(source, paths), ask(LOST)) == ([], [])
