@@ -1,6 +1,7 @@
 """Two regions in one process, each with its own database, journal and gateway."""
 
 from contextlib import ExitStack, contextmanager
+from functools import partial
 from unittest.mock import patch
 
 from django.db import connections
@@ -76,23 +77,28 @@ class Region:
             store, segments = bridge.run(opening.__aenter__())
             self._store_cleanup.callback(lambda: bridge.run(opening.__aexit__(None, None, None)))
             self.site = Site(store)
+        _pin_threads(store, session.conninfo_to_dict(self._url)["dbname"])
         if self._segments is not None:
             segments._bytes = self._segments._bytes
         self._segments = segments
 
     def _serve(self, request):
-        if request.method != "GET":
-            return self.site.send_s3(request)
-        # A listing uses the ORM, on a thread that connects anew. Its caller is waiting meanwhile.
-        name = self._url_name()
-        with patch.dict(connections.settings["default"], NAME=name):
-            return self.site.send_s3(request)
-
-    def _url_name(self):
-        return session.conninfo_to_dict(self._url)["dbname"]
+        return self.site.send_s3(request)
 
     def close(self):
         self._store_cleanup.close()
+
+
+def _pin_threads(store, database):
+    """Keep the store's ORM threads on its database, whichever region is entered as they connect."""
+
+    def pinned(function, *arguments):
+        connection = connections["default"]
+        connection.settings_dict = connection.settings_dict | {"NAME": database}
+        return function(*arguments)
+
+    for threads in (store._control, store._asking):
+        threads.submit = partial(threads.submit, pinned)
 
 
 @contextmanager
