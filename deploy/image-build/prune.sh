@@ -18,6 +18,7 @@ packages=$(bin/python -c 'import sysconfig; print(sysconfig.get_path("purelib"))
     cd "$packages"
     # The console is in English, draws Lucide's icons, and shows its API with Swagger UI.
     find django rest_framework -path '*/locale/*' -name '*.[pm]o' -not -path '*/en/*' -delete
+    rm -rf apprise/i18n/!(en|__pycache__)/
     rm -rf fontawesome drf_spectacular_sidecar/static/*/redoc
     find bootstrap drf_spectacular_sidecar rest_framework -name '*.map' -delete
     # Models of AWS services, other than those that we serve and those that provide credentials.
@@ -25,7 +26,10 @@ packages=$(bin/python -c 'import sysconfig; print(sysconfig.get_path("purelib"))
     # Arrow's RPC framework, and what only builds or tests need.
     rm -rf pyarrow/{include,src,tests,*flight*}
     rm -rf django/contrib/gis
-    find pip -name '*.pyc' -delete
+    # Only pip and Celery's interactive shell need these, and they can start without bytecode.
+    find pip prompt_toolkit wcwidth -name '*.pyc' -delete
+    # Thumbnails need no AVIF, fonts or colour profiles.
+    rm -f PIL/_{avif,imagingft,imagingcms}.*.so pillow.libs/lib{avif,freetype,harfbuzz,brotli,png,lcms}*
     # The backend for PyPy.
     rm -f zstandard/_cffi.*.so
 )

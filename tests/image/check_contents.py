@@ -30,6 +30,15 @@ from objstore_site.local import postgres_upgrade, programs
 data, sockets, log = map(Path, ("/data/postgresql", "/tmp/sockets", "/tmp/log"))
 postgres_upgrade.build(data, programs.POSTGRESQL, sockets, log, print)
 """
+MAKE_THUMBNAILS = """
+from io import BytesIO
+from PIL import Image
+from objstore_api.dashboard.thumbnailer import FORMATS, thumbnail
+for name in FORMATS:
+    Image.new("RGB", (200, 200)).save(file := BytesIO(), name)
+    print(Image.open(BytesIO(thumbnail(file.getvalue(), embedded=False))).width)
+"""
+LOAD_APPRISE = "import apprise; print(apprise.Apprise.instantiate('json://localhost').service_name)"
 CALL_S3 = f"""
 import boto3
 s3 = boto3.Session(*{KEY}).resource("s3", endpoint_url="{URL}")
@@ -70,6 +79,11 @@ def test_no_package_or_shared_library_is_missing(image):
     assert sorted(re.sub(r"^objstore \S+ ", "", line) for line in problems) == [
         f"requires {name}, which is not installed." for name in removed
     ]
+
+
+def test_pillow_and_apprise_work_without_their_pruned_files():
+    assert run(SLIM, "python", "-c", MAKE_THUMBNAILS).split() == ["96"] * 5
+    assert run(SLIM, "env", "LANG=de_DE.UTF-8", "python", "-c", LOAD_APPRISE) == "JSON\n"
 
 
 @BOTH
