@@ -75,21 +75,29 @@ def lacks_record(copy: Path, offset: int, record_size: int) -> bool | None:
 
 
 class Salvage:
-    """`revive` makes a segment's row usable if its files exist, and says whether they do."""
+    """`revive` makes a segment's row usable if its files exist, and says whether they do.
+
+    `find_record` points a pack's row at other files that have a record, and says whether it could.
+    """
 
     def __init__(
         self,
         connection: Connection,
         drives: Mapping[int, Directory],
         revive: Callable[[UUID], bool],
+        find_record: Callable[[Extent], bool] = lambda _: False,
     ) -> None:
         self._connection, self._drives, self._revive = connection, drives, cache(revive)
         self._layout = lru_cache(4096)(lambda one: connection.execute(_LAYOUT, [one]).fetchall()[0])
+        self._find_record = find_record
         self.versions_found = 0
 
     def run(self, gone: Collection[UUID]) -> list[UUID]:
         """`gone` are the segments that no drive has. Returns further unreadable segments."""
         short = self._short_packs() - set(gone)
+        if [pack for pack in sorted(short) if self._use_longer_files(pack)]:
+            self._layout.cache_clear()
+            short = self._short_packs() - set(gone)
         broken = {
             version
             for _, version, *fields in self._connection.execute(_IN_SEGMENTS, [[*gone, *short]])
@@ -99,6 +107,12 @@ class Salvage:
             self._relocate_all(broken, gone)
             short = self._short_packs() - set(gone)
         return [placeholder for pack in sorted(short) if (placeholder := self._trim(pack))]
+
+    def _use_longer_files(self, pack: UUID) -> bool:
+        """A database that is older than the drives does not know the pack's later files."""
+        extents = {Extent(*row[2:]) for row in self._connection.execute(_IN_SEGMENTS, [[pack]])}
+        last = max(extents, key=_end)
+        return self._is_absent(last) and self._find_record(last)
 
     def _short_packs(self) -> set[UUID]:
         """Those with a copy that ends before their last record."""

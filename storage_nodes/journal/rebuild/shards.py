@@ -22,12 +22,14 @@ import msgspec
 import psycopg
 
 from objstore_core.base.names import made_at
-from storage_nodes.formats.pack_format import scan
+from storage_nodes.formats.pack_format import record_length, scan
 from storage_nodes.formats.shard_file import HEADER_SIZE
 from storage_nodes.formats.shard_name import ShardName
 from storage_nodes.journal.rebuild.directories import Directory, FoundShard
+from storage_nodes.journal.rebuild.earlier_extents import Extent
+from storage_nodes.journal.rebuild.remote import RemoteDirectory
 from storage_nodes.journal.rebuild.report import Report
-from storage_nodes.journal.rebuild.salvage import Salvage
+from storage_nodes.journal.rebuild.salvage import Salvage, lacks_record
 from storage_nodes.policy import policy
 
 Connection = psycopg.Connection[tuple[Any, ...]]
@@ -57,6 +59,11 @@ WITH kept AS (DELETE FROM retired_layout WHERE (segment_id, epoch) = (%(id)s, %(
      forgotten AS (DELETE FROM segment_shard WHERE segment_id = %(id)s)
 UPDATE segment SET successor = NULL, sealed_at = coalesce(sealed_at, now()) WHERE id = %(id)s
 """
+# Repair then reads each copy, and completes the short ones.
+_UNCONFIRMED = """
+UPDATE segment SET confirmed = array_fill(0::bigint, ARRAY[cardinality(drives)])
+WHERE id = %s RETURNING owe('repair', id::text)
+"""
 _UNKNOWN_SEGMENTS = """
 SELECT array_agg(drive_and_shard), id FROM found_shard
 WHERE NOT EXISTS (SELECT FROM segment WHERE segment.id = found_shard.id) GROUP BY id ORDER BY id
@@ -84,6 +91,8 @@ _CORRUPT = "UPDATE segment_shard SET state = 'corrupt' WHERE segment_id = %s AND
 _UNREADABLE = """
 SELECT count(DISTINCT e.version_id) FROM extent e LEFT JOIN segment s ON s.id = e.segment_id
 WHERE e.version_id IS NOT NULL AND (s.id IS NULL OR s.id = ANY(%s))
+  AND NOT EXISTS (SELECT FROM version v JOIN remote_copy r ON r.id = (v.tiering ->> 'copy')::uuid
+                  WHERE v.id = e.version_id AND r.problem = '')
 """
 _REACH = """
 SELECT coalesce(max("offset" + coalesce(segment_record_length(record_size), length)), 0)
@@ -207,9 +216,7 @@ class Reconciler:
         return lost + self._salvage()
 
     def _salvage(self) -> list[UUID]:
-        if self._gone:
-            self._connection.execute("CREATE INDEX ON found_shard (id)")
-        salvage = Salvage(self._connection, self._by_drive, self._revive)
+        salvage = Salvage(self._connection, self._by_drive, self._revive, self._find_record)
         lost = salvage.run(set(self._gone))
         if salvage.versions_found:
             found = salvage.versions_found
@@ -218,8 +225,7 @@ class Reconciler:
 
     def _revive(self, segment_id: UUID) -> bool:
         """Whether the segment can be read. A dead one that can is in use again afterwards."""
-        for row in list(self._with_shards(_ONE_SEGMENT, segment_id)):
-            segment = Segment(*row)
+        if segment := self._load(segment_id):
             with self._connection.transaction():
                 if segment.state == "dead":
                     segment.state = "stored" if segment.layout == "coded" else "sealed"
@@ -228,6 +234,47 @@ class Reconciler:
                     raise psycopg.Rollback
                 return True
         return False
+
+    def _find_record(self, record: Extent) -> bool:
+        """Take a coded layout or another copy for a pack whose copies end before this record."""
+        segment = self._load(record.segment)
+        assert segment is not None
+        self._restore_trashed(segment, every_layout=True)
+        self._adopt(segment)
+        is_found = segment.layout == "coded" or self._adopt_copy_with(record, segment)
+        return is_found and self._settle(segment)
+
+    def _adopt_copy_with(self, record: Extent, segment: Segment) -> bool:
+        for epoch, indexes in sorted(self._found[segment.id].items(), reverse=True):
+            whole = {
+                drive: index
+                for index, holders in indexes.items()
+                for drive, shard in holders.items()
+                if shard.layout != "coded" and self._has_record(drive, shard, record)
+            }
+            if whole:
+                short = enumerate(segment.drives if epoch == segment.epoch else ())
+                chosen = {index: drive for index, drive in short if drive not in whole}
+                chosen |= {index: drive for drive, index in whole.items()}
+                width = max(len(segment.drives), max(chosen) + 1)
+                segment.drives = [chosen.get(index, 0) for index in range(width)]
+                segment.state, segment.epoch, segment.confirmed = "sealed", epoch, None
+                segment.size = max(segment.size, self._reach(segment))
+                self._use_again(segment)
+                self._connection.execute(_UNCONFIRMED, (segment.id,))
+                return True
+        return False
+
+    def _has_record(self, drive: int, shard: FoundShard, record: Extent) -> bool:
+        directory, size = self._by_drive[drive], record.record_size or 0
+        if isinstance(directory, RemoteDirectory):
+            return shard.size >= HEADER_SIZE + record.offset + record_length(size)
+        return lacks_record(directory.file(shard.name), record.offset, size) is False
+
+    def _load(self, segment_id: UUID) -> Segment | None:
+        self._connection.execute("CREATE INDEX IF NOT EXISTS found_shard_id ON found_shard (id)")
+        rows = list(self._with_shards(_ONE_SEGMENT, segment_id))
+        return Segment(*rows[0]) if rows else None
 
     # -- what there is --------------------------------------------------------------------------
 

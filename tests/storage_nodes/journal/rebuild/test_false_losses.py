@@ -1,6 +1,7 @@
 """A short pack's record is not recorded as lost while a tier, a host or a drive may have it."""
 
 import errno
+import os
 import socket
 from pathlib import Path
 from unittest.mock import AsyncMock
@@ -11,10 +12,14 @@ import urllib3
 from objects.services.tiers import control, moves, restore
 from objstore_core.base.errors import ConfigurationError, DataLost
 from objstore_core.django_helpers import statements
-from storage_nodes.journal.rebuild import directories, remote
+from storage_nodes.formats.shard_name import ShardName
+from storage_nodes.journal.rebuild import directories, remote, shards
 from tests.storage_nodes.journal.rebuild.test_salvage import copy_drives, cut, reconcile
 from tests.support.drives import SealedPack, ask, forget, located
 from tests.support.namespace import acting
+from tests.support.work import perform
+from workers.handlers.integrity.repair import repair
+from workers.handlers.segments.encode import encode
 
 LOST = "SELECT version_id FROM lost_extents()"
 
@@ -40,9 +45,9 @@ def restored_in_a_short_pack(source, tier):
 def test_a_version_is_not_lost_while_its_remote_copy_is_intact(source, tmp_path):
     space, content, paths = restored_in_a_short_pack(source, tmp_path / "tier")
 
-    reconcile(source, paths)
+    segments = reconcile(source, paths)
 
-    assert ask(LOST) == []
+    assert (ask(LOST), ask(shards._UNREADABLE, segments)) == ([], [(0,)])
     space.segments.read = AsyncMock(side_effect=DataLost)  # as for a recorded loss
     assert source.do(space, "get", "key") == content
     statements.changed("UPDATE remote_copy SET problem = 'missing'")
@@ -85,3 +90,36 @@ def test_a_silent_host_is_not_taken_for_an_empty_one(source, monkeypatch):
             last.survey()  # this time, the host falls silent only after its survey
             far.shards, far.trashed, far.damaged, far.survey = last.shards, {}, {}, lambda: None
             assert (reconcile(source, paths), ask(LOST)) == ([], [])
+
+
+def test_a_coded_layout_that_an_older_database_lacks_is_taken(source):
+    pack = SealedPack(source.storage, [5000, 70_000])
+    columns = "layout, state, epoch, drives, size, confirmed, cell_size, stored_size"
+    statements.changed("CREATE TEMP TABLE older AS TABLE segment")
+    perform(encode, pack.id)
+    encoded = ask(f"SELECT {columns} FROM segment")
+    statements.changed(f"UPDATE segment SET ({columns}) = (SELECT {columns} FROM older)")
+    statements.changed("DELETE FROM retired_layout")
+    paths = copy_drives(source)
+    for index, drive in enumerate(pack.drives):
+        os.truncate(paths[drive] / ShardName(pack.id, 1, index).path, 20_000)
+
+    assert (reconcile(source, paths), ask(LOST)) == ([], [])
+    assert ask(f"SELECT {columns} FROM segment") == encoded
+
+
+def test_a_whole_copy_on_another_drive_is_taken_and_completes_the_short_ones(source):
+    pack, drives = SealedPack(source.storage, [5000, 70_000]), source.storage.everything
+    names = [ShardName(pack.id, 1, index) for index in range(3)]
+    drives[4].shards[names[0]] = bytearray(drives[1].shards[names[0]])
+    for name, drive in zip(names, pack.drives, strict=True):
+        del drives[drive].shards[name][20_000:]
+
+    assert (reconcile(source, copy_drives(source)), ask(LOST)) == ([], [])
+
+    perform(repair, pack.id)
+    [(holders,)] = ask("SELECT drives FROM segment")
+    assert holders[0] == 4
+    assert all(
+        len(drives[at].shards[name]) > 75_000 for at, name in zip(holders, names, strict=True)
+    )
