@@ -34,13 +34,13 @@ SELECT EXISTS (SELECT FROM unnest(%s::uuid[], %s::text[]) AS x (id, key), LATERA
     SELECT FROM version v WHERE same(v.bucket_id, %s) AND same(v.key, x.key)
        AND (v.id = x.id) IS TRUE LIMIT 1) found)
 """
-_HAS_MISSED_DELETE = """
-SELECT EXISTS (SELECT FROM missed_delete m, LATERAL (
-    SELECT FROM version v WHERE same(v.bucket_id, m.bucket_id) AND same(v.key, m.key)
+_MISSED_BY_DELETES = """
+SELECT DISTINCT found.id::text, m.key FROM missed_delete m, LATERAL (
+    SELECT v.id FROM version v WHERE same(v.bucket_id, m.bucket_id) AND same(v.key, m.key)
        AND (m.is_mirrored IS NOT TRUE OR v.id = m.identity)
        AND missed_delete_means(m.version_id, m.identity, m.seq, m.created,
                                v.id, v.source_id, v.is_null, v.rank, v.last_modified) LIMIT 1) found
- WHERE m.bucket_id = %s)
+ WHERE m.bucket_id = %s
 """
 
 
@@ -70,9 +70,14 @@ def require_absent(bucket_id: UUID, versions: Sequence[tuple[str, str]]) -> None
     _wait_if(statements.one(_IS_UNDER_ITS_KEY, ids, keys, bucket_id), "has indexes that disagree")
 
 
+def missed_by_deletes(bucket_id: UUID) -> dict[str, str]:
+    """The keys, by version id, of the versions that damage hid from their deletes."""
+    return dict(statements.rows(_MISSED_BY_DELETES, bucket_id))
+
+
 def require_deletes_repeated(bucket_id: UUID) -> None:
     """Raises `NotYet` if the bucket has a version that damage hid from its delete."""
-    _wait_if(statements.one(_HAS_MISSED_DELETE, bucket_id), "has missed a delete")
+    _wait_if(bool(missed_by_deletes(bucket_id)), "has missed a delete")
 
 
 def _wait_if(is_wrong: bool, finding: str) -> None:

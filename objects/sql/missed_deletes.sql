@@ -40,6 +40,14 @@ CREATE OR REPLACE FUNCTION missed_delete_means(
        AND -rank < seq AND last_modified <= created
 $$;
 
+-- Call it when a version's rank changes, so that the same deletes mean it as before.
+CREATE OR REPLACE FUNCTION rerank_missed_deletes(it version, new_rank bigint) RETURNS void LANGUAGE sql AS $$
+    UPDATE missed_delete SET seq = (-it.rank < seq)::integer - new_rank
+    WHERE same(bucket_id, it.bucket_id) AND same(key, it.key) AND (-it.rank < seq) <> (-new_rank < seq)
+      AND (is_mirrored IS NOT TRUE OR identity = it.id)
+      AND missed_delete_means(version_id, identity, 1 - it.rank, created, it.id, it.source_id, it.is_null, it.rank, it.last_modified)
+$$;
+
 -- Repeat a delete and forget it. Returns whether that removed a version. A lock that would have refused the delete keeps
 -- the version. The caller keeps other writers away from the key.
 CREATE OR REPLACE FUNCTION repeat_missed_delete(missed missed_delete) RETURNS boolean LANGUAGE plpgsql AS $$

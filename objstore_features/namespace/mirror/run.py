@@ -324,6 +324,7 @@ def _verify(here: Membership, mirror: Mirror) -> Iterator[None]:
         rows.update(scan=position)
         yield
     sender.require_all_rows()
+    sender.send_missed_deletes()
     position = comparison.reads_since(mirror.created)
     while position := comparison.send_side_table(sender, position):
         pass

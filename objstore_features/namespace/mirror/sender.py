@@ -161,6 +161,16 @@ class Sender:
             raise InvalidBucketState(missing_rows.MESSAGE)
         missing_rows.require_all_uploads()
 
+    def send_missed_deletes(self) -> None:
+        """A former home can no longer repeat them, so the new one must."""
+        gone = [
+            {"id": id_, "key": key, "kind": PendingItem.VERSION, "has_no_null": False}
+            for id_, key in missing_rows.missed_by_deletes(self.mirror.bucket_id).items()
+        ]
+        for start in range(0, len(gone), BATCH_ITEMS):
+            if failed := blocking.call(self._transfer, [], [], gone[start : start + BATCH_ITEMS]):
+                raise InvalidBucketState(f"A delete cannot be sent: {max(failed.values())}")
+
     def _send(self, batch: list[PendingItem]) -> None:
         versions, uploads, gone = self._read(batch)
         absent = [(row["id"], row["key"]) for row in gone if row["kind"] == PendingItem.VERSION]

@@ -74,7 +74,9 @@ BEGIN
     DELETE FROM namespace_tombstone WHERE id = tombstone_id(made.bucket_id, made.key, made.id);
     -- Another cell's rank and clock cannot tell whether this version is older than a delete here.
     DELETE FROM missed_delete WHERE same(bucket_id, made.bucket_id) AND same(key, made.key)
-        AND (is_mirrored IS NOT TRUE OR identity = made.id);
+        AND (is_mirrored IS NOT TRUE OR identity = made.id)
+        AND missed_delete_means(version_id, identity, 1 - made.rank, made.last_modified,
+                                made.id, made.source_id, made.is_null, made.rank, made.last_modified);
     INSERT INTO version VALUES (made.*);
     PERFORM add_extents(made.id, NULL, extents);
     INSERT INTO change (kind, bucket_id, key, seq, body) VALUES (
@@ -104,9 +106,7 @@ BEGIN
     new := jsonb_populate_record(old, wanted);
     IF new.rank <> old.rank THEN
         PERFORM mirror_reserve_rank(new);
-        -- The other cell's rank must not put this version before a delete that it came after.
-        DELETE FROM missed_delete WHERE same(bucket_id, old.bucket_id) AND same(key, old.key)
-            AND seq <= -old.rank AND seq > -new.rank;
+        PERFORM rerank_missed_deletes(old, new.rank);
     END IF;
     PERFORM set_config('objstore.is_copy', 'on', true);
     UPDATE version SET (rank, headers, metadata, tags, acl, owner_id, lock_mode, lock_until, lock_hold,

@@ -15,6 +15,9 @@ CREATE OR REPLACE FUNCTION revise_version(old version, wanted jsonb) RETURNS voi
 DECLARE
     revised version := jsonb_populate_record(old, wanted);
 BEGIN
+    IF revised.rank <> old.rank THEN
+        PERFORM rerank_missed_deletes(old, revised.rank);
+    END IF;
     UPDATE version SET (rank, ordinal, superseded_at, replication, tags, acl, amended_at) = (
         revised.rank, revised.ordinal, revised.superseded_at, revised.replication, revised.tags,
         revised.acl, revised.amended_at)

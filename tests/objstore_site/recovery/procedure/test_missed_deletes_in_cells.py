@@ -19,6 +19,8 @@ from tests.objstore_site.recovery.procedure.test_missed_delete_features import L
 from tests.support.journals import copy_changes
 from tests.support.older_pages import hidden_version, silently
 
+AMEND = "SELECT mirror_amend(v, jsonb_build_object('rank', %s::bigint)) FROM version v"
+
 
 class Shared:
     """A bucket with one version of `key`, and what the other cell sends to it."""
@@ -150,7 +152,53 @@ def test_another_cells_rank_does_not_put_a_version_before_an_earlier_delete(sour
     statements.rows("SELECT record_missed_delete(bucket_id, key, id, false) FROM version")
     silently("UPDATE version SET rank = -nextval('version_seq')")  # it arrived after the delete
 
-    amend = "SELECT mirror_amend(v, jsonb_build_object('rank', %s::bigint)) FROM version v"
-    statements.rows(amend, shared.row["rank"])
+    statements.rows(AMEND, shared.row["rank"])
 
     assert repeat_deletes() == 0
+
+
+@pytest.mark.parametrize("is_own", [False, True])
+@pytest.mark.parametrize("reranked", ["the other", "displaced", "amended"])
+def test_a_delete_keeps_its_version_while_others_arrive_and_ranks_change(source, reranked, is_own):
+    shared, other = Shared(source), str(new_id())
+    statements.rows("SELECT setval('version_seq', 1000)")
+    if is_own:
+        miss(source, shared.verbs, "key")
+    shared.follow()
+    if not is_own:
+        with hidden_version(shared.id):
+            shared.receive_delete()
+
+    shared.receive_put(id=other, rank=shared.row["rank"] if reranked == "displaced" else -5000)
+    if amended := {"the other": (-500, other), "amended": (-9000, shared.id)}.get(reranked):
+        statements.rows(f"{AMEND} WHERE id = %s", *amended)
+    shared.fail_over()
+    repeat_deletes()
+
+    assert statements.rows("SELECT id::text FROM version") == [(other,)]
+
+
+def test_a_former_home_passes_on_a_delete_that_it_missed_while_moving(source, monkeypatch):
+    verbs = source.bucket("")
+    source.do(verbs, "put", "key", b"1")
+    bucket, hidden = Bucket.objects.get(name=verbs.bucket), statements.one("SELECT id FROM version")
+    source.do(verbs, "put", "kept", b"1")
+    with hidden_version(hidden):
+        source.do(verbs, "delete", "key")
+    mirror = Mirror.objects.create(bucket_id=bucket.id, cell="west", purpose="move")
+    monkeypatch.setattr(run.verification, "verify_page", lambda *_: None)
+    monkeypatch.setattr(run, "NamespaceEntry", Mock())
+    monkeypatch.setattr(run.comparison, "send_side_table", lambda *_: None)
+    monkeypatch.setattr(Sender, "begin", Mock())
+    monkeypatch.setattr(Sender, "call", Mock())
+    monkeypatch.setattr("objects.blocking.call", sent := Mock(side_effect=[{"id": "Busy"}, {}]))
+
+    with pytest.raises(InvalidBucketState, match="Busy"):
+        list(run._verify(Mock(), mirror))
+    assert mirror.state != Mirror.State.REMOVING
+    list(run._verify(Mock(), mirror))
+
+    # The same bucket stands in for the new home.
+    target = {"name": bucket.name, "bucket_id": str(bucket.id), "ticket": None}
+    source.run(receiver.offer_items(verbs.store, None, target, *sent.call_args.args[1:]))
+    assert statements.rows("SELECT key FROM version") == [("kept",)]
