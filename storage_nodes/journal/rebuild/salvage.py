@@ -54,7 +54,7 @@ _TRIM = """
 UPDATE segment s SET confirmed = array_fill(0::bigint, ARRAY[cardinality(drives)]), size = (
     SELECT coalesce(max("offset" + segment_record_length(record_size)), 0)
       FROM extent WHERE segment_id = s.id)
- WHERE id = %s AND state <> 'open' RETURNING owe('repair', id::text)
+ WHERE id = %s AND state <> 'open' AND layout = 'replicated' RETURNING owe('repair', id::text)
 """
 
 
@@ -77,7 +77,7 @@ def lacks_record(copy: Path, offset: int, record_size: int) -> bool | None:
 class Salvage:
     """`revive` makes a segment's row usable if its files exist, and says whether they do.
 
-    `find_record` points a pack's row at other files that have a record, and says whether it could.
+    `find_records` points a pack's row at files with some of these records, if there are any.
     """
 
     def __init__(
@@ -85,19 +85,18 @@ class Salvage:
         connection: Connection,
         drives: Mapping[int, Directory],
         revive: Callable[[UUID], bool],
-        find_record: Callable[[Extent], bool] = lambda _: False,
+        find_records: Callable[[list[Extent]], bool] = lambda _: False,
     ) -> None:
         self._connection, self._drives, self._revive = connection, drives, cache(revive)
         self._layout = lru_cache(4096)(lambda one: connection.execute(_LAYOUT, [one]).fetchall()[0])
-        self._find_record = find_record
+        self._find_records = find_records
         self.versions_found = 0
 
     def run(self, gone: Collection[UUID]) -> list[UUID]:
         """`gone` are the segments that no drive has. Returns further unreadable segments."""
         short = self._short_packs() - set(gone)
-        if [pack for pack in sorted(short) if self._use_longer_files(pack)]:
-            self._layout.cache_clear()
-            short = self._short_packs() - set(gone)
+        replaced = set(filter(self._use_longer_files, sorted(short)))
+        self._layout.cache_clear()
         broken = {
             version
             for _, version, *fields in self._connection.execute(_IN_SEGMENTS, [[*gone, *short]])
@@ -105,14 +104,14 @@ class Salvage:
         }
         if broken:
             self._relocate_all(broken, gone)
-            short = self._short_packs() - set(gone)
+            short = (self._short_packs() - set(gone)) | replaced
         return [placeholder for pack in sorted(short) if (placeholder := self._trim(pack))]
 
     def _use_longer_files(self, pack: UUID) -> bool:
         """A database that is older than the drives does not know the pack's later files."""
         extents = {Extent(*row[2:]) for row in self._connection.execute(_IN_SEGMENTS, [[pack]])}
-        last = max(extents, key=_end)
-        return self._is_absent(last) and self._find_record(last)
+        absent = list(filter(self._is_absent, extents))
+        return bool(absent) and self._find_records(absent)
 
     def _short_packs(self) -> set[UUID]:
         """Those with a copy that ends before their last record."""

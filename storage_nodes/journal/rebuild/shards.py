@@ -12,9 +12,11 @@ their names.
 from __future__ import annotations
 
 from collections import defaultdict
-from collections.abc import Iterator, Mapping, Sequence
+from collections.abc import Callable, Iterator, Mapping, Sequence
 from dataclasses import dataclass
 from datetime import datetime
+from functools import cache
+from pathlib import Path
 from typing import Any
 from uuid import UUID
 
@@ -27,7 +29,6 @@ from storage_nodes.formats.shard_file import HEADER_SIZE
 from storage_nodes.formats.shard_name import ShardName
 from storage_nodes.journal.rebuild.directories import Directory, FoundShard
 from storage_nodes.journal.rebuild.earlier_extents import Extent
-from storage_nodes.journal.rebuild.remote import RemoteDirectory
 from storage_nodes.journal.rebuild.report import Report
 from storage_nodes.journal.rebuild.salvage import Salvage, lacks_record
 from storage_nodes.policy import policy
@@ -37,6 +38,7 @@ Connection = psycopg.Connection[tuple[Any, ...]]
 UNKNOWN = "unknown-segment"
 UNCOMMITTED = "uncommitted-upload"
 UNKNOWN_RECORDS = "unknown-records"
+REPLACED = "replaced-copy"
 NOT_THERE = "The drive was missing when the database was rebuilt."
 
 # The database sorts the shards by segment, because they may not fit in memory.
@@ -58,11 +60,6 @@ _IN_USE_AGAIN = """
 WITH kept AS (DELETE FROM retired_layout WHERE (segment_id, epoch) = (%(id)s, %(epoch)s)),
      forgotten AS (DELETE FROM segment_shard WHERE segment_id = %(id)s)
 UPDATE segment SET successor = NULL, sealed_at = coalesce(sealed_at, now()) WHERE id = %(id)s
-"""
-# Repair then reads each copy, and completes the short ones.
-_UNCONFIRMED = """
-UPDATE segment SET confirmed = array_fill(0::bigint, ARRAY[cardinality(drives)])
-WHERE id = %s RETURNING owe('repair', id::text)
 """
 _UNKNOWN_SEGMENTS = """
 SELECT array_agg(drive_and_shard), id FROM found_shard
@@ -216,7 +213,7 @@ class Reconciler:
         return lost + self._salvage()
 
     def _salvage(self) -> list[UUID]:
-        salvage = Salvage(self._connection, self._by_drive, self._revive, self._find_record)
+        salvage = Salvage(self._connection, self._by_drive, self._revive, self._find_records)
         lost = salvage.run(set(self._gone))
         if salvage.versions_found:
             found = salvage.versions_found
@@ -235,22 +232,37 @@ class Reconciler:
                 return True
         return False
 
-    def _find_record(self, record: Extent) -> bool:
-        """Take a coded layout or another copy for a pack whose copies end before this record."""
-        segment = self._load(record.segment)
+    def _find_records(self, absent: Sequence[Extent]) -> bool:
+        """Take the coded layout or other copy that has the most of a short pack's records."""
+        segment = self._load(absent[0].segment)
         assert segment is not None
         self._restore_trashed(segment, every_layout=True)
-        self._adopt(segment)
-        is_found = segment.layout == "coded" or self._adopt_copy_with(record, segment)
-        return is_found and self._settle(segment)
+        epoch, drives, present = segment.epoch, list(segment.drives), self._present(segment)
+        file = cache(lambda drive, name: self._by_drive[drive].file(name))  # it may download
+        for record in sorted(absent, key=lambda one: -one.offset):
+            self._adopt(segment, record.offset + record_length(record.record_size or 0))
+            if segment.layout == "coded" or self._adopt_copy_with(record, segment, file):
+                break
+        else:
+            return False
+        # The new files have not been read yet, so the replaced ones must not be collected.
+        for index, drive in enumerate(drives):
+            is_replaced = segment.epoch != epoch or segment.drives[index] != drive
+            if is_replaced and drive in present.get(index, ()):
+                self._keep(self._by_drive[drive], ShardName(segment.id, epoch, index), REPLACED)
+        return self._settle(segment)
 
-    def _adopt_copy_with(self, record: Extent, segment: Segment) -> bool:
+    def _adopt_copy_with(
+        self, record: Extent, segment: Segment, file: Callable[[int, ShardName], Path]
+    ) -> bool:
+        size = record.record_size or 0
         for epoch, indexes in sorted(self._found[segment.id].items(), reverse=True):
             whole = {
                 drive: index
                 for index, holders in indexes.items()
                 for drive, shard in holders.items()
-                if shard.layout != "coded" and self._has_record(drive, shard, record)
+                if shard.layout != "coded"
+                and lacks_record(file(drive, shard.name), record.offset, size) is False
             }
             if whole:
                 short = enumerate(segment.drives if epoch == segment.epoch else ())
@@ -259,17 +271,9 @@ class Reconciler:
                 width = max(len(segment.drives), max(chosen) + 1)
                 segment.drives = [chosen.get(index, 0) for index in range(width)]
                 segment.state, segment.epoch, segment.confirmed = "sealed", epoch, None
-                segment.size = max(segment.size, self._reach(segment))
                 self._use_again(segment)
-                self._connection.execute(_UNCONFIRMED, (segment.id,))
                 return True
         return False
-
-    def _has_record(self, drive: int, shard: FoundShard, record: Extent) -> bool:
-        directory, size = self._by_drive[drive], record.record_size or 0
-        if isinstance(directory, RemoteDirectory):
-            return shard.size >= HEADER_SIZE + record.offset + record_length(size)
-        return lacks_record(directory.file(shard.name), record.offset, size) is False
 
     def _load(self, segment_id: UUID) -> Segment | None:
         self._connection.execute("CREATE INDEX IF NOT EXISTS found_shard_id ON found_shard (id)")
@@ -398,9 +402,9 @@ class Reconciler:
                     complete.append(epoch)
         return sorted(complete)
 
-    def _adopt(self, segment: Segment) -> None:
+    def _adopt(self, segment: Segment, reach: int = 0) -> None:
         """Take the newest complete layout in place of the row's, which cannot be read."""
-        reach = self._reach(segment)
+        reach = reach or self._reach(segment)
         for epoch in reversed(self._complete_layouts(segment)):
             indexes = self._found[segment.id][epoch]
             one = next(iter(next(iter(indexes.values())).values()))

@@ -11,6 +11,7 @@ import urllib3
 
 from objects.services.tiers import control, moves, restore
 from objstore_core.base.errors import ConfigurationError, DataLost
+from objstore_core.base.names import new_id
 from objstore_core.django_helpers import statements
 from storage_nodes.formats.shard_name import ShardName
 from storage_nodes.journal.rebuild import directories, remote, shards
@@ -92,7 +93,8 @@ def test_a_silent_host_is_not_taken_for_an_empty_one(source, monkeypatch):
             assert (reconcile(source, paths), ask(LOST)) == ([], [])
 
 
-def test_a_coded_layout_that_an_older_database_lacks_is_taken(source):
+@pytest.mark.parametrize("deleted_later", [0, 1])
+def test_a_coded_layout_that_an_older_database_lacks_is_taken(source, deleted_later):
     pack = SealedPack(source.storage, [5000, 70_000])
     columns = "layout, state, epoch, drives, size, confirmed, cell_size, stored_size"
     statements.changed("CREATE TEMP TABLE older AS TABLE segment")
@@ -100,12 +102,21 @@ def test_a_coded_layout_that_an_older_database_lacks_is_taken(source):
     encoded = ask(f"SELECT {columns} FROM segment")
     statements.changed(f"UPDATE segment SET ({columns}) = (SELECT {columns} FROM older)")
     statements.changed("DELETE FROM retired_layout")
+    lost = [(new_id(),)] * deleted_later
+    for (version,) in lost:  # a record behind the coded layout's end
+        statements.changed(
+            "INSERT INTO extent"
+            ' (version_id, position, segment_id, "offset", record_size, skip, length)'
+            " SELECT %s, 0, id, size, 9, 0, 9 FROM segment",
+            version,
+        )
     paths = copy_drives(source)
     for index, drive in enumerate(pack.drives):
         os.truncate(paths[drive] / ShardName(pack.id, 1, index).path, 20_000)
 
-    assert (reconcile(source, paths), ask(LOST)) == ([], [])
-    assert ask(f"SELECT {columns} FROM segment") == encoded
+    assert (len(reconcile(source, paths)), ask(LOST)) == (deleted_later, lost)
+    assert ask(f"SELECT {columns} FROM segment WHERE id = %s", pack.id) == encoded
+    assert len(list(source.below.glob(f"*/quarantine/**/*{pack.id.hex}*"))) == 3
 
 
 def test_a_whole_copy_on_another_drive_is_taken_and_completes_the_short_ones(source):
