@@ -239,6 +239,7 @@ def _close(sender: Sender, fence_s: float) -> None:
     try:
         FENCING.hit()
         _send_the_rest(sender, fenced_at + fence_s)
+        missing_rows.require_deletes_repeated(mirror.bucket_id)
         with roles.locked(mirror.bucket_id) as (bucket, _):
             ready = Mirror.objects.filter(pk=mirror.pk, purpose=Purpose.MOVE, scan__isnull=True)
             if not (roles.has_fence(bucket.id, fence) and ready.update(state=State.SWITCHING)):

@@ -202,3 +202,17 @@ def test_a_former_home_passes_on_a_delete_that_it_missed_while_moving(source, mo
     target = {"name": bucket.name, "bucket_id": str(bucket.id), "ticket": None}
     source.run(receiver.offer_items(verbs.store, None, target, *sent.call_args.args[1:]))
     assert statements.rows("SELECT key FROM version") == [("kept",)]
+
+
+def test_a_delete_that_was_missed_just_before_the_fence_keeps_the_bucket_open(source, monkeypatch):
+    shared = Shared(source, "governance")
+    Holding.objects.create(pk=shared.bucket.id)
+    mirror = Mirror.objects.create(bucket_id=shared.bucket.id, cell="west", purpose="move")
+    miss(source, shared.verbs, "key")
+    monkeypatch.setattr(run.calls, "call_directory", Mock())
+    monkeypatch.setattr(run, "_send_the_rest", Mock())
+
+    with pytest.raises(NotYet, match="missed a delete"):
+        run._close(Mock(mirror=mirror), 30)
+
+    assert roles.role_of(shared.bucket.id) == roles.HOME
