@@ -82,6 +82,7 @@ def test_the_committed_history_is_served_rebuilt_and_converted(root):
 @pytest.mark.extended
 @pytest.mark.parametrize("pool", ["d1", "d{1...4}"])
 @pytest.mark.parametrize("release", RELEASES)
+@pytest.mark.timeout(900)
 def test_a_history_of_a_real_release_stays_the_same(root, release, pool):
     with running(release, root, pool) as minio:
         writer.History(minio, release, seed=release + pool).write()
@@ -158,6 +159,7 @@ def test_what_minio_does_meanwhile_is_noticed(root):
 
 @pytest.mark.extended
 @pytest.mark.parametrize(("count", "size"), [(1, "3g"), (4, "1g")])
+@pytest.mark.timeout(900)
 def test_a_volume_that_is_nine_tenths_full_is_converted(root, count, size):
     volumes.require("mount")
     generator, bodies = random.Random(count), {}
