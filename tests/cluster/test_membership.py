@@ -129,7 +129,10 @@ def test_a_member_changes_its_address_loses_its_etcd_and_falls_behind(cluster):
             database.execute("SELECT pg_logical_emit_message(true, 'test', ''), pg_switch_wal()")
             database.execute("CHECKPOINT")
     third.start()
-    wait_for(lambda: second.view.roster.find(third.name).seat > seat, "a new seat in etcd")
+    wait_for(
+        lambda: (view := second.view) and view.roster.find(third.name).seat > seat,
+        "a new seat in etcd",
+    )
     primary = cluster.settled()
     assert "cloned again" in (third.home / "logs" / "agent.log").read_text()
 
