@@ -32,7 +32,13 @@ from storage_nodes.models import (
     Zone,
 )
 from storage_nodes.policy import OFFERED, group_name
-from storage_nodes.segment_models import RetiredLayout, Segment, SegmentCheck, SegmentShard
+from storage_nodes.segment_models import (
+    KeptShard,
+    RetiredLayout,
+    Segment,
+    SegmentCheck,
+    SegmentShard,
+)
 
 
 class PolicyFilter(KnownValues):
@@ -198,6 +204,15 @@ class RetiredLayoutAdmin(LongList):
     search_help_text = "The id of a segment"
     search_fields = ids = ("segment_id",)
     ordering = ("-id",)
+
+
+@admin.register(KeptShard)
+class KeptShardAdmin(ReadOnlyAdmin):
+    """Quarantined files that stay under their own names, until you delete them."""
+
+    list_display = ("drive", "path", "reason")
+    search_fields = ("path",)
+    ordering = ("drive", "path")
 
 
 @admin.register(DefaultPolicy)

@@ -9,7 +9,13 @@ from django.db import models
 from django.db.models import Q
 
 from storage_nodes.history_models import DatabaseHistory, DivergedRow, DriveCoverage, MetadataCheck
-from storage_nodes.segment_models import RetiredLayout, Segment, SegmentCheck, SegmentShard
+from storage_nodes.segment_models import (
+    KeptShard,
+    RetiredLayout,
+    Segment,
+    SegmentCheck,
+    SegmentShard,
+)
 
 __all__ = [
     "MOST_WEIGHT",
@@ -21,6 +27,7 @@ __all__ = [
     "Drive",
     "DriveCoverage",
     "GroupReservation",
+    "KeptShard",
     "MetadataCheck",
     "Node",
     "RetiredLayout",

@@ -208,3 +208,20 @@ class RetiredLayout(models.Model):
 
     def __str__(self) -> str:
         return f"{self.segment_id}.{self.epoch}"
+
+
+class KeptShard(models.Model):
+    """A file that a recovery could not link into quarantine. It is never collected."""
+
+    id = models.UUIDField(primary_key=True)
+    segment_id = models.UUIDField(db_index=True)
+    epoch = models.IntegerField()
+    drive = models.IntegerField()
+    path = models.TextField(help_text="Relative to the drive's directory")
+    reason = models.TextField()
+
+    class Meta:
+        db_table = "kept_shard"
+
+    def __str__(self) -> str:
+        return f"{self.path} on drive {self.drive}"

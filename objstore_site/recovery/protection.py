@@ -257,6 +257,7 @@ def _keep_storage(stage: Staged) -> None:
     for table in ("zone", "node", "drive"):
         stage.take(table)
         stage.require_placed(table)
+    stage.take("kept_shard")
     stage.take("minio_volume")
     stage.run("UPDATE minio_volume SET position = NULL")
     stage.take("minio_release", "t.holder IN (SELECT id FROM converted)")

@@ -1509,7 +1509,10 @@ BEGIN
     SELECT drives INTO live FROM segment
      WHERE id = it.segment_id AND epoch = it.epoch AND state <> 'dead' FOR SHARE;
     RETURN ARRAY(
-        SELECT CASE WHEN held.drive = live[held.at] THEN 0 ELSE held.drive END
+        SELECT CASE WHEN held.drive = live[held.at] OR EXISTS (
+                        SELECT FROM kept_shard k
+                         WHERE (k.segment_id, k.epoch, k.drive) = (it.segment_id, it.epoch, held.drive))
+                    THEN 0 ELSE held.drive END
           FROM unnest(it.drives) WITH ORDINALITY AS held (drive, at) ORDER BY held.at);
 END
 $$;
@@ -5506,6 +5509,10 @@ ALTER TABLE "drive" ADD COLUMN "purged_until" timestamp with time zone NULL;
 -- migration storage_nodes.0026_features_and_mark
 ALTER TABLE "node" ADD COLUMN "features" jsonb NULL;
 ALTER TABLE "drive" ADD COLUMN "last_mark" jsonb NULL;
+
+-- migration storage_nodes.0027_kept_shard
+CREATE TABLE "kept_shard" ("id" uuid NOT NULL PRIMARY KEY, "segment_id" uuid NOT NULL, "epoch" integer NOT NULL, "drive" integer NOT NULL, "path" text NOT NULL, "reason" text NOT NULL);
+CREATE INDEX "kept_shard_segment_id_be690b40" ON "kept_shard" ("segment_id");
 
 -- migration tenants.0009_key_names
 ALTER TABLE "access_key" ADD COLUMN "name" text DEFAULT '' NOT NULL;

@@ -161,6 +161,7 @@ TABLES = (
     Table("replication_tombstone"),
     Table("object_rename"),
     Table("missed_delete", "audit"),
+    Table("kept_shard", "audit"),
     Table(
         "segment", "segment", ignore=("lease_until", "changed", "sealed_at", "is_incompressible")
     ),

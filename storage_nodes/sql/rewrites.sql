@@ -223,7 +223,10 @@ BEGIN
     SELECT drives INTO live FROM segment
      WHERE id = it.segment_id AND epoch = it.epoch AND state <> 'dead' FOR SHARE;
     RETURN ARRAY(
-        SELECT CASE WHEN held.drive = live[held.at] THEN 0 ELSE held.drive END
+        SELECT CASE WHEN held.drive = live[held.at] OR EXISTS (
+                        SELECT FROM kept_shard k
+                         WHERE (k.segment_id, k.epoch, k.drive) = (it.segment_id, it.epoch, held.drive))
+                    THEN 0 ELSE held.drive END
           FROM unnest(it.drives) WITH ORDINALITY AS held (drive, at) ORDER BY held.at);
 END
 $$;

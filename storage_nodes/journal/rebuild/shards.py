@@ -12,13 +12,11 @@ their names.
 from __future__ import annotations
 
 from collections import defaultdict
-from collections.abc import Callable, Iterator, Mapping, Sequence
-from dataclasses import dataclass
+from collections.abc import Iterator, Mapping, Sequence
 from datetime import datetime
 from functools import cache
-from pathlib import Path
 from typing import Any
-from uuid import UUID
+from uuid import UUID, uuid5
 
 import msgspec
 import psycopg
@@ -27,10 +25,12 @@ from objstore_core.base.names import made_at
 from storage_nodes.formats.pack_format import record_length, scan
 from storage_nodes.formats.shard_file import HEADER_SIZE
 from storage_nodes.formats.shard_name import ShardName
+from storage_nodes.journal.rebuild import segment_files
 from storage_nodes.journal.rebuild.directories import Directory, FoundShard
 from storage_nodes.journal.rebuild.earlier_extents import Extent
 from storage_nodes.journal.rebuild.report import Report
 from storage_nodes.journal.rebuild.salvage import Salvage, lacks_record
+from storage_nodes.journal.rebuild.segment_files import LacksRecord, Layouts, Segment
 from storage_nodes.policy import policy
 
 Connection = psycopg.Connection[tuple[Any, ...]]
@@ -105,35 +105,10 @@ WHERE kind IN ('put', 'complete', 'part', 'move');
 CREATE INDEX ON journaled_record (id)
 """
 _MADE_AMONG = "SELECT id FROM journaled_record WHERE id = ANY (%s::uuid[])"
-
-
-@dataclass(slots=True)
-class Segment:
-    """A row, as it is changed here."""
-
-    id: UUID
-    policy: str
-    layout: str
-    state: str
-    epoch: int
-    drives: list[int]
-    size: int
-    cell_size: int | None
-    confirmed: list[int] | None
-    stored_size: int | None = None
-
-    @property
-    def short(self) -> set[int]:
-        """Copies that may end before the segment does, as nobody has confirmed the rest."""
-        return {at for at, length in enumerate(self.confirmed or ()) if length < self.size}
-
-    @property
-    def needed(self) -> int:
-        return policy(self.policy).needed if self.layout == "coded" else 1
-
-
-# Of one segment: layout epoch -> index -> drive -> the file.
-Layouts = dict[int, dict[int, dict[int, FoundShard]]]
+_KEEP_IN_PLACE = """
+INSERT INTO kept_shard (id, segment_id, epoch, drive, path, reason)
+VALUES (%s, %s, %s, %s, %s, %s) ON CONFLICT DO NOTHING
+"""
 
 
 class Reconciler:
@@ -233,47 +208,30 @@ class Reconciler:
         return False
 
     def _find_records(self, absent: Sequence[Extent]) -> bool:
-        """Take the coded layout or other copy that has the most of a short pack's records."""
+        """Take the coded layout or other copies that have the most of a short pack's records."""
         segment = self._load(absent[0].segment)
         assert segment is not None
         self._restore_trashed(segment, every_layout=True)
-        epoch, drives, present = segment.epoch, list(segment.drives), self._present(segment)
+        found = self._found[segment.id]
         file = cache(lambda drive, name: self._by_drive[drive].file(name))  # it may download
-        for record in sorted(absent, key=lambda one: -one.offset):
-            self._adopt(segment, record.offset + record_length(record.record_size or 0))
-            if segment.layout == "coded" or self._adopt_copy_with(record, segment, file):
-                break
-        else:
-            return False
-        # The new files have not been read yet, so the replaced ones must not be collected.
-        for index, drive in enumerate(drives):
-            is_replaced = segment.epoch != epoch or segment.drives[index] != drive
-            if is_replaced and drive in present.get(index, ()):
-                self._keep(self._by_drive[drive], ShardName(segment.id, epoch, index), REPLACED)
-        return self._settle(segment)
 
-    def _adopt_copy_with(
-        self, record: Extent, segment: Segment, file: Callable[[int, ShardName], Path]
-    ) -> bool:
-        size = record.record_size or 0
-        for epoch, indexes in sorted(self._found[segment.id].items(), reverse=True):
-            whole = {
-                drive: index
-                for index, holders in indexes.items()
-                for drive, shard in holders.items()
-                if shard.layout != "coded"
-                and lacks_record(file(drive, shard.name), record.offset, size) is False
-            }
-            if whole:
-                short = enumerate(segment.drives if epoch == segment.epoch else ())
-                chosen = {index: drive for index, drive in short if drive not in whole}
-                chosen |= {index: drive for drive, index in whole.items()}
-                width = max(len(segment.drives), max(chosen) + 1)
-                segment.drives = [chosen.get(index, 0) for index in range(width)]
-                segment.state, segment.epoch, segment.confirmed = "sealed", epoch, None
-                self._use_again(segment)
-                return True
-        return False
+        def lacks(record: Extent) -> LacksRecord:
+            size = record.record_size or 0
+            return lambda drive, one: lacks_record(file(drive, one.name), record.offset, size)
+
+        last_first = sorted(absent, key=lambda one: -one.offset)
+        is_changed = any(
+            self._adopt(segment, one.offset + record_length(one.record_size or 0))
+            or segment_files.take_copies_with_record(segment, found, lacks(one))
+            for one in last_first
+        ) or segment_files.take_unreadable_copy(segment, found, lacks(last_first[0]))
+        if is_changed and segment.layout != "coded":
+            self._use_again(segment)
+        # No file has been read whole, so any of the others may have bytes that the row's lack.
+        for drive, shard in segment_files.files(found):
+            if not segment.names(drive, shard):
+                self._keep(drive, shard.name, REPLACED)
+        return is_changed and self._settle(segment)
 
     def _load(self, segment_id: UUID) -> Segment | None:
         self._connection.execute("CREATE INDEX IF NOT EXISTS found_shard_id ON found_shard (id)")
@@ -338,9 +296,10 @@ class Reconciler:
         if len(present) < segment.needed and not self._may_be_away(segment, present):
             self._restore_trashed(segment, every_layout=True)
             if len(self._present(segment)) < segment.needed:
-                self._adopt(segment)
-            if len(self._present(segment)) < segment.needed:
-                self._adopt_copies(segment)
+                self._adopt(segment, self._reach(segment))
+            is_unreadable = len(self._present(segment)) < segment.needed
+            if is_unreadable and segment_files.take_staged_copies(segment, self._found[segment.id]):
+                self._use_other_layout(segment)
             present = self._present(segment)
             if len(present) < segment.needed:
                 self._gone.add(segment.id)
@@ -377,7 +336,8 @@ class Reconciler:
     def _may_be_away(self, segment: Segment, present: Mapping[int, object]) -> bool:
         """Shards on drives that were not given may make up for what is missing here."""
         away = sum(1 for drive in segment.drives if drive in self._away)
-        return len(present) + away >= segment.needed and not self._complete_layouts(segment)
+        others = segment_files.complete_layouts(segment, self._found[segment.id])
+        return len(present) + away >= segment.needed and not others
 
     def _restore_trashed(self, segment: Segment, *, every_layout: bool = False) -> None:
         named = {(segment.epoch, *shard) for shard in enumerate(segment.drives)}
@@ -389,52 +349,16 @@ class Reconciler:
                 self._found[segment.id][name.epoch][name.index][drive] = restored
                 self._report.shards_restored += 1
 
-    def _complete_layouts(self, segment: Segment) -> list[int]:
-        """Epochs of other coded layouts of which enough shards are here."""
-        complete = []
-        for epoch, indexes in self._found.get(segment.id, {}).items():
-            shards = [shard for holders in indexes.values() for shard in holders.values()]
-            if epoch != segment.epoch and all(shard.layout == "coded" for shard in shards):
-                sizes = {
-                    (s.needed, s.parity, s.cell_size, s.segment_size, s.stored_size) for s in shards
-                }
-                if len(sizes) == 1 and len(indexes) >= shards[0].needed:
-                    complete.append(epoch)
-        return sorted(complete)
-
-    def _adopt(self, segment: Segment, reach: int = 0) -> None:
+    def _adopt(self, segment: Segment, reach: int) -> bool:
         """Take the newest complete layout in place of the row's, which cannot be read."""
-        reach = reach or self._reach(segment)
-        for epoch in reversed(self._complete_layouts(segment)):
-            indexes = self._found[segment.id][epoch]
-            one = next(iter(next(iter(indexes.values())).values()))
-            width = one.needed + one.parity
-            if policy(segment.policy).width != width or one.segment_size < reach:
-                continue
-            drives = [min(indexes.get(index, {0: one})) for index in range(width)]
-            segment.layout, segment.state, segment.epoch = "coded", "stored", epoch
-            segment.drives, segment.size, segment.cell_size = (
-                drives,
-                one.segment_size,
-                one.cell_size,
-            )
-            segment.confirmed, segment.stored_size = None, one.stored_size
-            self._use_again(segment)
-            self._report.layouts_adopted.append(f"{segment.id}: layout {epoch}")
-            return
+        is_taken = segment_files.take_coded_layout(segment, self._found[segment.id], reach)
+        if is_taken:
+            self._use_other_layout(segment)
+        return is_taken
 
-    def _adopt_copies(self, segment: Segment) -> None:
-        """Go back to the copies that the segment had before it was encoded."""
-        for epoch, indexes in sorted(self._found.get(segment.id, {}).items(), reverse=True):
-            if any(one.layout == "coded" for held in indexes.values() for one in held.values()):
-                continue
-            width = max(policy(segment.policy).staged().width, max(indexes) + 1)
-            segment.drives = [min(indexes.get(index, [0])) for index in range(width)]
-            segment.layout, segment.state, segment.epoch = "replicated", "sealed", epoch
-            segment.cell_size = segment.confirmed = segment.stored_size = None
-            self._use_again(segment)
-            self._report.layouts_adopted.append(f"{segment.id}: layout {epoch}")
-            return
+    def _use_other_layout(self, segment: Segment) -> None:
+        self._use_again(segment)
+        self._report.layouts_adopted.append(f"{segment.id}: layout {segment.epoch}")
 
     def _use_again(self, segment: Segment) -> None:
         self._write(segment)
@@ -486,16 +410,19 @@ class Reconciler:
     # -- what no entry names ----------------------------------------------------------------------
 
     def _quarantine(self, segment: UUID, reason: str) -> None:
-        for epoch, indexes in sorted(self._found.get(segment, {}).items()):
-            for index, holders in sorted(indexes.items()):
-                for drive in sorted(holders):
-                    name = ShardName(segment, epoch, index)
-                    self._keep(self._by_drive[drive], name, reason)
+        for drive, shard in segment_files.files(self._found[segment]):
+            self._keep(drive, shard.name, reason)
 
-    def _keep(self, directory: Directory, name: ShardName, reason: str) -> None:
-        kept = directory.quarantine(name, reason)
-        told = "" if kept else " (could not be linked)"
-        self._report.quarantined.append(f"{directory.path}: {name}: {reason}{told}")
+    def _keep(self, drive: int, name: ShardName, reason: str) -> None:
+        """A file that a full or read-only drive cannot link is exempted from collection."""
+        directory = self._by_drive[drive]
+        line = f"{directory.path}: {name}: {reason}"
+        if not directory.quarantine(name, reason):
+            row_id = uuid5(name.segment, f"{drive}/{name}")
+            kept = (row_id, name.segment, name.epoch, drive, name.path, reason)
+            self._connection.execute(_KEEP_IN_PLACE, kept)
+            line += f" (could not be linked, and is kept as {name.path})"
+        self._report.quarantined.append(line)
 
     def _look_for_records(self, segment: Segment, began: datetime) -> None:
         """Records of an open pack that neither an extent nor any entry knows."""
@@ -518,7 +445,7 @@ class Reconciler:
                 made = {row[0] for row in self._connection.execute(_MADE_AMONG, (ids,))}
                 strays = [record for record in strays if record.version_id not in made]
                 if strays:
-                    self._keep(directory, name, UNKNOWN_RECORDS)
+                    self._keep(drive, name, UNKNOWN_RECORDS)
                 self._report.records_without_entry += [
                     f"{directory.path}: {name} at {record.position}: version"
                     f" {record.version_id.hex}, {record.length} bytes"

@@ -14,7 +14,7 @@ from objstore_core.base.errors import ConfigurationError, DataLost
 from objstore_core.base.names import new_id
 from objstore_core.django_helpers import statements
 from storage_nodes.formats.shard_name import ShardName
-from storage_nodes.journal.rebuild import directories, remote, shards
+from storage_nodes.journal.rebuild import directories, remote, salvage, shards
 from tests.storage_nodes.journal.rebuild.test_salvage import copy_drives, cut, reconcile
 from tests.support.drives import SealedPack, ask, forget, located
 from tests.support.namespace import acting
@@ -119,14 +119,33 @@ def test_a_coded_layout_that_an_older_database_lacks_is_taken(source, deleted_la
     assert len(list(source.below.glob(f"*/quarantine/**/*{pack.id.hex}*"))) == 3
 
 
-def test_a_whole_copy_on_another_drive_is_taken_and_completes_the_short_ones(source):
+def whole_only_on_drive_4(source):
+    """The database knows only the three short copies."""
     pack, drives = SealedPack(source.storage, [5000, 70_000]), source.storage.everything
     names = [ShardName(pack.id, 1, index) for index in range(3)]
     drives[4].shards[names[0]] = bytearray(drives[1].shards[names[0]])
     for name, drive in zip(names, pack.drives, strict=True):
         del drives[drive].shards[name][20_000:]
+    return pack, names
 
-    assert (reconcile(source, copy_drives(source)), ask(LOST)) == ([], [])
+
+def fail_reads_of_records(monkeypatch, drive_path):
+    def lacks_record(copy, *record):
+        return None if copy.is_relative_to(drive_path) else salvage.lacks_record(copy, *record)
+
+    monkeypatch.setattr(shards, "lacks_record", lacks_record)
+
+
+@pytest.mark.parametrize("times_out", [False, True])
+def test_a_whole_copy_on_another_drive_is_taken_and_completes_the_short_ones(
+    source, monkeypatch, times_out
+):
+    (pack, names), drives = whole_only_on_drive_4(source), source.storage.everything
+    paths = copy_drives(source)
+    if times_out:
+        fail_reads_of_records(monkeypatch, paths[4])
+
+    assert (reconcile(source, paths), ask(LOST)) == ([], [])
 
     perform(repair, pack.id)
     [(holders,)] = ask("SELECT drives FROM segment")
@@ -134,3 +153,29 @@ def test_a_whole_copy_on_another_drive_is_taken_and_completes_the_short_ones(sou
     assert all(
         len(drives[at].shards[name]) > 75_000 for at, name in zip(holders, names, strict=True)
     )
+
+
+def test_an_unreadable_copy_is_quarantined_and_does_not_replace_the_only_other(source, monkeypatch):
+    pack, names = whole_only_on_drive_4(source)
+    for drive in (2, 3):
+        source.storage.everything[drive].shards.clear()
+    paths = copy_drives(source)
+    fail_reads_of_records(monkeypatch, paths[4])
+
+    reconcile(source, paths)
+
+    assert ask(LOST) == [(list(pack.payloads)[-1],)]
+    assert ask("SELECT drives[1] FROM segment WHERE id = %s", pack.id) == [(1,)]
+    assert (paths[4] / "quarantine" / shards.REPLACED / str(names[0])).stat().st_size > 75_000
+
+
+def test_a_replaced_copy_that_cannot_be_quarantined_is_kept_in_place(source):
+    pack, names = whole_only_on_drive_4(source)
+    paths = copy_drives(source)
+    (paths[1] / "quarantine").touch()  # no folder can be made
+
+    assert reconcile(source, paths) == []
+
+    assert ask("SELECT segment_id, epoch, drive, path FROM kept_shard") == [
+        (pack.id, 1, 1, names[0].path)
+    ]

@@ -3,6 +3,7 @@
 from __future__ import annotations
 
 from datetime import timedelta
+from uuid import UUID
 
 import pytest
 
@@ -14,6 +15,7 @@ from objstore_core.base.names import new_id
 from storage_nodes.cluster import shortage
 from storage_nodes.formats.shard_name import ShardName
 from storage_nodes.maintenance import garbage, layouts, orphans, retired
+from storage_nodes.models import KeptShard
 from tests.support.clock import FakeClock
 from tests.support.drives import ask, big, forget
 from tests.support.nodes import running_node
@@ -171,6 +173,24 @@ def test_an_old_file_nobody_names_is_an_orphan(drives):
     perform(collect.collect)
 
     assert [bytes(held) for held in drives.everything[4].shards.values()] == [b"young"]
+
+
+@pytest.mark.parametrize("is_retired", [False, True])
+def test_a_file_that_a_recovery_could_not_quarantine_stays(drives, is_retired):
+    names = {drive: ShardName(UUID(int=1), 1, drive - 1) for drive in (1, 2)}
+    for drive, name in names.items():
+        drives.everything[drive].shards[name] = bytearray(b"unknown")
+        drives.everything[drive].ages_s[name] = 86_401.0
+    KeptShard.objects.create(id=new_id(), segment_id=UUID(int=1), epoch=1, drive=1)
+    ask("INSERT INTO metadata_check (compared) VALUES (now()) RETURNING 1")
+    if is_retired:
+        ask("SELECT retire(%s, 1, '{1,2}', 'coded', interval '0')", UUID(int=1))
+
+    for drive in names:
+        perform(collect.collect, f"drive:{drive}")
+    rounds_of(collect.collect, 3)
+
+    assert [list(drives.everything[drive].shards) for drive in names] == [[names[1]], []]
 
 
 def test_a_file_whose_node_does_not_tell_its_age_is_left_alone(drives):
