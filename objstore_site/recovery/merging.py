@@ -37,6 +37,7 @@ _NEEDED = {
     "account_user": "t.is_root AND t.tenant_id IN (SELECT id FROM retained)",
     "storage_class": "t.name IN (SELECT tier_id FROM remote_copy)"
     " OR t.name IN (SELECT storage_class FROM version)",
+    "kept_shard": "true",
     "drive": "true",
     "node": "EXISTS (SELECT FROM drive WHERE node_id = t.id)",
     "zone": "EXISTS (SELECT FROM node WHERE zone_id = t.id)",

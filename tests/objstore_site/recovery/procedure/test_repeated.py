@@ -6,8 +6,10 @@ import psycopg
 import pytest
 
 from buckets import control
+from objstore_core.django_helpers import statements
 from objstore_core.tenants import credentials
 from objstore_site.recovery import procedure
+from storage_nodes.journal.rebuild.directories import Directory
 from tests.objstore_site.recovery.procedure.test_collisions import begin_upload, send_part
 from tests.objstore_site.recovery.procedure.test_merging import (
     HOLD,
@@ -15,6 +17,7 @@ from tests.objstore_site.recovery.procedure.test_merging import (
     new_key,
     tenant_without_keys,
 )
+from tests.support.drives import SealedPack
 from tests.support.journals import begin, copy_changes
 
 AWAY = (3, 6, 9, 12)
@@ -120,3 +123,21 @@ def test_what_a_recovery_took_from_another_history_survives_the_next_merge(sourc
     ]
     assert copy.column("SELECT number FROM part") == [1]
     assert revoked not in copy.column("SELECT id FROM access_key")
+
+
+@pytest.mark.parametrize("goes_back", [False, True])
+def test_a_file_that_a_rebuild_kept_in_place_is_still_kept(source, copy, monkeypatch, goes_back):
+    tenant_without_keys()
+    statements.rows("SELECT history_compare('[]')")
+    copy_changes()
+    pack = SealedPack(source.storage, [5000])
+    statements.changed("DELETE FROM change WHERE kind = 'segment'")  # it is never journaled
+    monkeypatch.setattr(Directory, "quarantine", lambda *_: False)
+    source.rebuild(without=AWAY)
+    make_journal_newer(copy)
+    new_key()
+
+    assert copy.restore() if goes_back else copy.recover().merged
+
+    kept = copy.sql("SELECT segment_id, drive FROM kept_shard ORDER BY drive")
+    assert kept == [(pack.id, 1), (pack.id, 2)]
