@@ -12,6 +12,7 @@ from __future__ import annotations
 import json
 import os
 from collections.abc import Iterator, Sequence
+from contextlib import suppress
 from dataclasses import dataclass, field
 from itertools import pairwise
 from pathlib import Path
@@ -208,7 +209,9 @@ def _files(directories: Sequence[Directory]) -> tuple[list[File], list[str]]:
     paths: dict[JournalName, list[Path]] = {}
     for directory in directories:
         for name in directory.journal():
-            paths.setdefault(name, []).append(directory.file(name))
+            copies = paths.setdefault(name, [])
+            with suppress(OSError):  # another host cannot read its copy
+                copies.append(directory.file(name))
     files, damaged = [], []
     for name, copies in paths.items():
         good = [(path, ends) for path in copies if (ends := _ends(path, name)) is not None]

@@ -2,10 +2,11 @@
 
 from __future__ import annotations
 
+import errno
 import shutil
 import tempfile
 from collections.abc import Iterator
-from contextlib import contextmanager
+from contextlib import contextmanager, suppress
 from hashlib import sha256
 from pathlib import Path
 from typing import Any
@@ -115,11 +116,23 @@ class RemoteDirectory(Directory):
             page, offset = self._host.ask(result, "shards", self.drive, offset)
 
     def file(self, name: FileName) -> Path:
-        """A local copy, which is empty if the host could not open the file."""
+        """A local copy, empty if the file is absent. Raises OSError if the host cannot read it."""
         copy = Path(self._host.downloads.name) / f"{self.drive}-{name}"
-        with self._host.request("file", self.drive, name) as response, copy.open("wb") as out:
-            shutil.copyfileobj(response, out)
+        try:
+            with self._host.request("file", self.drive, name) as response, copy.open("wb") as out:
+                shutil.copyfileobj(response, out)
+        except ConfigurationError:
+            self._raise_read_error(name)
+            raise
+        if response.status != 200:
+            self._raise_read_error(name)
         return copy
+
+    def _raise_read_error(self, name: FileName) -> None:
+        """A failed download looks the same for a bad sector as for a lost host, so ask."""
+        with suppress(ConfigurationError):  # the host is lost, or runs an earlier release
+            if why := self._host.ask(str | None, "read_error", self.drive, name):
+                raise OSError(errno.EIO, why)
 
     def quarantine(self, name: ShardName, reason: str) -> bool:
         return bool(self._host.ask(bool, "quarantine", self.drive, name, reason))

@@ -20,6 +20,8 @@ from storage_nodes.formats.shard_name import ShardName, parse_name
 from storage_nodes.journal.rebuild.directories import Directory, open_all
 from storage_nodes.node import capability, keyfile, tls
 
+_PIECE_BYTES = 1 << 20
+
 
 def serve(paths: Sequence[Path], settings: Nodes, say: Callable[[str], None]) -> None:
     """Until SIGINT or SIGTERM."""
@@ -90,8 +92,23 @@ def _run(directory: Directory, operation: str, name: str = "", reason: str = "")
             return list(directory.shards), list(directory.trashed), directory.damaged
         case "shards":
             return directory.shards.page(int(name))
+        case "read_error":
+            return _read_error(directory.file(parse_name(name)))
         case "restore":
             return directory.restore(ShardName.parse(name))
         case "quarantine" if "/" not in reason:
             return directory.quarantine(ShardName.parse(name), reason)
     raise web.HTTPBadRequest
+
+
+def _read_error(path: Path) -> str | None:
+    """Why the file cannot be read to its end. None if it can, or if it is absent."""
+    try:
+        with path.open("rb") as file:
+            while file.read(_PIECE_BYTES):
+                pass
+    except FileNotFoundError:
+        return None
+    except OSError as error:
+        return error.strerror or str(error)
+    return None

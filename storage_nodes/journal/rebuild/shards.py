@@ -15,6 +15,7 @@ from collections import defaultdict
 from collections.abc import Iterator, Mapping, Sequence
 from datetime import datetime
 from functools import cache
+from pathlib import Path
 from typing import Any
 from uuid import UUID, uuid5
 
@@ -213,11 +214,20 @@ class Reconciler:
         assert segment is not None
         self._restore_trashed(segment, every_layout=True)
         found = self._found[segment.id]
-        file = cache(lambda drive, name: self._by_drive[drive].file(name))  # it may download
+
+        @cache
+        def file(drive: int, name: ShardName) -> Path | None:
+            try:
+                return self._by_drive[drive].file(name)  # it may download
+            except OSError:
+                return None
 
         def lacks(record: Extent) -> LacksRecord:
-            size = record.record_size or 0
-            return lambda drive, one: lacks_record(file(drive, one.name), record.offset, size)
+            def in_copy(drive: int, shard: FoundShard) -> bool | None:
+                copy = file(drive, shard.name)
+                return copy and lacks_record(copy, record.offset, record.record_size or 0)
+
+            return in_copy
 
         last_first = sorted(absent, key=lambda one: -one.offset)
         is_changed = any(

@@ -1,20 +1,27 @@
 """A short pack's record is not recorded as lost while a tier, a host or a drive may have it."""
 
+import asyncio
 import errno
+import io
 import os
 import socket
+import threading
+from contextlib import contextmanager
 from pathlib import Path
 from unittest.mock import AsyncMock
 
 import pytest
 import urllib3
+from aiohttp import web, web_fileresponse
 
 from objects.services.tiers import control, moves, restore
+from objstore_core.base.config import config
 from objstore_core.base.errors import ConfigurationError, DataLost
 from objstore_core.base.names import new_id
 from objstore_core.django_helpers import statements
 from storage_nodes.formats.shard_name import ShardName
-from storage_nodes.journal.rebuild import directories, remote, salvage, shards
+from storage_nodes.journal.rebuild import directories, history, remote, salvage, server, shards
+from storage_nodes.node import keyfile
 from tests.storage_nodes.journal.rebuild.test_salvage import copy_drives, cut, reconcile
 from tests.support.drives import SealedPack, ask, forget, located
 from tests.support.namespace import acting
@@ -179,3 +186,80 @@ def test_a_replaced_copy_that_cannot_be_quarantined_is_kept_in_place(source):
     assert ask("SELECT segment_id, epoch, drive, path FROM kept_shard") == [
         (pack.id, 1, 1, names[0].path)
     ]
+
+
+@contextmanager
+def on_another_host(monkeypatch, path):
+    """`open_all` finds this drive through `rebuild --serve`, which runs in a thread."""
+    settings, apps, open_all = config().nodes, [], directories.open_all
+    secret = keyfile.load_or_create(settings.key_file).secret
+    monkeypatch.setattr(web, "run_app", lambda app, **_: apps.append(app))
+    server.serve([path], settings, print)
+    loop, runner = asyncio.new_event_loop(), web.AppRunner(apps.pop())
+    loop.run_until_complete(runner.setup())
+    loop.run_until_complete(web.TCPSite(runner, "127.0.0.1", 0).start())
+    thread = threading.Thread(target=loop.run_forever)
+    thread.start()
+    host = remote.RemoteHost(f"http://127.0.0.1:{runner.addresses[0][1]}", secret)
+    monkeypatch.setattr(
+        directories, "open_all", lambda paths: (open_all(paths)[0] + host.directories(), {})
+    )
+    try:
+        with host.downloads:
+            yield host
+    finally:
+        asyncio.run_coroutine_threadsafe(runner.cleanup(), loop).result()
+        loop.call_soon_threadsafe(loop.stop)
+        thread.join()
+        loop.close()
+
+
+def make_unreadable(monkeypatch, file, offset):
+    """Reads that reach this offset fail, as at a bad sector."""
+    real = Path.open
+
+    class BadSector(io.FileIO):
+        def read(self, size=-1):
+            if size < 0 or self.tell() <= offset < self.tell() + size:
+                raise OSError(errno.EIO, os.strerror(errno.EIO))
+            return super().read(size)
+
+    def opened(path, *arguments, **options):
+        return BadSector(path) if path == file else real(path, *arguments, **options)
+
+    monkeypatch.setattr(Path, "open", opened)
+    monkeypatch.setattr(web_fileresponse, "NOSENDFILE", True)
+
+
+@pytest.mark.parametrize("has_bad_sector", [False, True])
+def test_a_whole_copy_on_another_host_is_taken(source, monkeypatch, has_bad_sector):
+    pack, names = whole_only_on_drive_4(source)
+    paths = copy_drives(source)
+    if has_bad_sector:
+        make_unreadable(monkeypatch, paths[4] / names[0].path, 6000)
+
+    with on_another_host(monkeypatch, paths.pop(4)):
+        assert (reconcile(source, paths), ask(LOST)) == ([], [])
+
+    assert ask("SELECT drives FROM segment WHERE id = %s", pack.id) == [([4, 2, 3],)]
+    assert (paths[1] / "quarantine" / shards.REPLACED / str(names[0])).exists()
+
+
+def test_a_bad_sector_in_another_hosts_journal_costs_only_that_copy(source, monkeypatch):
+    paths, [snapshot] = copy_drives(source), source.journal("snap")
+    far = next(number for number, path in paths.items() if (path / snapshot.path).exists())
+    make_unreadable(monkeypatch, paths[far] / snapshot.path, 100)
+
+    with on_another_host(monkeypatch, paths.pop(far)):
+        found = history.find(directories.open_all(list(paths.values()))[0])
+
+    assert (found.snapshot.name, found.gaps) == (snapshot, [])
+
+
+def test_a_download_that_breaks_off_is_no_bad_sector(source, monkeypatch):
+    _, names = whole_only_on_drive_4(source)
+    paths = copy_drives(source)
+    monkeypatch.setattr(web.FileResponse, "_sendfile", AsyncMock(side_effect=ConnectionResetError))
+
+    with on_another_host(monkeypatch, paths[4]) as host, pytest.raises(ConfigurationError):
+        host.directories()[0].file(names[0])
