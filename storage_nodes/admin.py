@@ -8,7 +8,8 @@ from collections.abc import Iterable
 
 from django import forms
 from django.contrib import admin, messages
-from django.db.models import QuerySet
+from django.db.models import BooleanField, QuerySet
+from django.db.models.expressions import RawSQL
 from django.http import HttpRequest
 
 from objstore_core.base.errors import InvalidArgument, InvalidRequest
@@ -39,6 +40,11 @@ from storage_nodes.segment_models import (
     SegmentCheck,
     SegmentShard,
 )
+
+_IS_UNUSED = """NOT EXISTS (
+    SELECT FROM segment s WHERE (s.id, s.epoch) = (kept_shard.segment_id, kept_shard.epoch)
+       AND s.state <> 'dead' AND s.drives[kept_shard.index + 1] = kept_shard.drive)
+"""
 
 
 class PolicyFilter(KnownValues):
@@ -208,11 +214,17 @@ class RetiredLayoutAdmin(LongList):
 
 @admin.register(KeptShard)
 class KeptShardAdmin(ReadOnlyAdmin):
-    """Quarantined files that stay under their own names, until you delete them."""
+    """Quarantined files that stay under their own names, until you delete them.
+
+    A file that a segment uses is left out, because deleting it would destroy live objects.
+    """
 
     list_display = ("drive", "path", "reason")
     search_fields = ("path",)
     ordering = ("drive", "path")
+
+    def get_queryset(self, request: HttpRequest) -> QuerySet[KeptShard]:
+        return KeptShard.objects.filter(RawSQL(_IS_UNUSED, (), output_field=BooleanField()))
 
 
 @admin.register(DefaultPolicy)

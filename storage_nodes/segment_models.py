@@ -216,6 +216,7 @@ class KeptShard(models.Model):
     id = models.UUIDField(primary_key=True)
     segment_id = models.UUIDField(db_index=True)
     epoch = models.IntegerField()
+    index = models.IntegerField()
     drive = models.IntegerField()
     path = models.TextField(help_text="Relative to the drive's directory")
     reason = models.TextField()

@@ -1511,7 +1511,7 @@ BEGIN
     RETURN ARRAY(
         SELECT CASE WHEN held.drive = live[held.at] OR EXISTS (
                         SELECT FROM kept_shard k
-                         WHERE (k.segment_id, k.epoch, k.drive) = (it.segment_id, it.epoch, held.drive))
+                         WHERE (k.segment_id, k.epoch, k.index, k.drive) = (it.segment_id, it.epoch, held.at - 1, held.drive))
                     THEN 0 ELSE held.drive END
           FROM unnest(it.drives) WITH ORDINALITY AS held (drive, at) ORDER BY held.at);
 END
@@ -5511,7 +5511,7 @@ ALTER TABLE "node" ADD COLUMN "features" jsonb NULL;
 ALTER TABLE "drive" ADD COLUMN "last_mark" jsonb NULL;
 
 -- migration storage_nodes.0027_kept_shard
-CREATE TABLE "kept_shard" ("id" uuid NOT NULL PRIMARY KEY, "segment_id" uuid NOT NULL, "epoch" integer NOT NULL, "drive" integer NOT NULL, "path" text NOT NULL, "reason" text NOT NULL);
+CREATE TABLE "kept_shard" ("id" uuid NOT NULL PRIMARY KEY, "segment_id" uuid NOT NULL, "epoch" integer NOT NULL, "index" integer NOT NULL, "drive" integer NOT NULL, "path" text NOT NULL, "reason" text NOT NULL);
 CREATE INDEX "kept_shard_segment_id_be690b40" ON "kept_shard" ("segment_id");
 
 -- migration tenants.0009_key_names

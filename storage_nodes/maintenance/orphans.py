@@ -25,8 +25,9 @@ _ORPHANS = """
     WHERE s.drives[f.index + 1] IS DISTINCT FROM %(drive)s AND NOT EXISTS (
         SELECT FROM retired_layout r WHERE r.segment_id = f.segment AND r.epoch = f.epoch
         AND r.drives[f.index + 1] = %(drive)s)
-    AND NOT EXISTS (SELECT FROM kept_shard k
-                    WHERE (k.segment_id, k.epoch, k.drive) = (f.segment, f.epoch, %(drive)s))
+    AND NOT EXISTS (
+        SELECT FROM kept_shard k
+        WHERE (k.segment_id, k.epoch, k.index, k.drive) = (f.segment, f.epoch, f.index, %(drive)s))
 """
 _LIST = f"SELECT f.segment, f.epoch, f.index {_ORPHANS}"
 _RETIRE = f"""

@@ -13,6 +13,7 @@ class Migration(migrations.Migration):
                 ("id", models.UUIDField(primary_key=True, serialize=False)),
                 ("segment_id", models.UUIDField(db_index=True)),
                 ("epoch", models.IntegerField()),
+                ("index", models.IntegerField()),
                 ("drive", models.IntegerField()),
                 ("path", models.TextField(help_text="Relative to the drive's directory")),
                 ("reason", models.TextField()),

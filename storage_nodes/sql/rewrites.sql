@@ -225,7 +225,7 @@ BEGIN
     RETURN ARRAY(
         SELECT CASE WHEN held.drive = live[held.at] OR EXISTS (
                         SELECT FROM kept_shard k
-                         WHERE (k.segment_id, k.epoch, k.drive) = (it.segment_id, it.epoch, held.drive))
+                         WHERE (k.segment_id, k.epoch, k.index, k.drive) = (it.segment_id, it.epoch, held.at - 1, held.drive))
                     THEN 0 ELSE held.drive END
           FROM unnest(it.drives) WITH ORDINALITY AS held (drive, at) ORDER BY held.at);
 END

@@ -107,8 +107,8 @@ CREATE INDEX ON journaled_record (id)
 """
 _MADE_AMONG = "SELECT id FROM journaled_record WHERE id = ANY (%s::uuid[])"
 _KEEP_IN_PLACE = """
-INSERT INTO kept_shard (id, segment_id, epoch, drive, path, reason)
-VALUES (%s, %s, %s, %s, %s, %s) ON CONFLICT DO NOTHING
+INSERT INTO kept_shard (id, segment_id, epoch, index, drive, path, reason)
+VALUES (%s, %s, %s, %s, %s, %s, %s) ON CONFLICT DO NOTHING
 """
 
 
@@ -429,7 +429,7 @@ class Reconciler:
         line = f"{directory.path}: {name}: {reason}"
         if not directory.quarantine(name, reason):
             row_id = uuid5(name.segment, f"{drive}/{name}")
-            kept = (row_id, name.segment, name.epoch, drive, name.path, reason)
+            kept = (row_id, name.segment, name.epoch, name.index, drive, name.path, reason)
             self._connection.execute(_KEEP_IN_PLACE, kept)
             line += f" (could not be linked, and is kept as {name.path})"
         self._report.quarantined.append(line)

@@ -13,7 +13,7 @@ from objstore_core.base import clock
 from objstore_core.jobs.models import Change
 from objstore_core.tenants.models import Audit
 from storage_nodes.cluster.registration import register_node
-from storage_nodes.models import Drive, Node, SegmentShard
+from storage_nodes.models import Drive, KeptShard, Node, Segment, SegmentShard
 from tests.support import session
 from tests.support.clusters import record_journal, store_coded
 from tests.support.commands import run, run_json
@@ -179,6 +179,24 @@ def test_every_row_has_its_page_in_admin(
 ) -> None:
     assert admin_client.get(f"/admin/storage_nodes/{model}/").status_code == 200
     assert admin_client.get(f"/admin/storage_nodes/{model}/?q=node-1").status_code == 200
+
+
+def test_admin_lists_a_kept_shard_only_while_no_segment_uses_it(admin_client: Any) -> None:
+    pack = Segment.objects.create(
+        id=UUID(int=1), storage_policy="rep-3", layout="replicated", state="sealed", drives=[4, 1]
+    )
+    for index in (0, 1):
+        KeptShard.objects.create(
+            id=UUID(int=index), segment_id=pack.id, epoch=1, index=index, drive=1, path=f"{index}"
+        )
+
+    def listed() -> list[str]:
+        page = admin_client.get("/admin/storage_nodes/keptshard/")
+        return [one.path for one in page.context["cl"].result_list]
+
+    assert listed() == ["0"]
+    Segment.objects.update(state="dead")
+    assert listed() == ["0", "1"]
 
 
 def test_a_weight_edited_in_admin_leaves_the_rest_of_the_row_alone(

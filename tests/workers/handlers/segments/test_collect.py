@@ -181,7 +181,9 @@ def test_a_file_that_a_recovery_could_not_quarantine_stays(drives, is_retired):
     for drive, name in names.items():
         drives.everything[drive].shards[name] = bytearray(b"unknown")
         drives.everything[drive].ages_s[name] = 86_401.0
-    KeptShard.objects.create(id=new_id(), segment_id=UUID(int=1), epoch=1, drive=1)
+    KeptShard.objects.create(id=new_id(), segment_id=UUID(int=1), epoch=1, index=0, drive=1)
+    # The other file of that layout on drive 2 is not kept with this one.
+    KeptShard.objects.create(id=new_id(), segment_id=UUID(int=1), epoch=1, index=0, drive=2)
     ask("INSERT INTO metadata_check (compared) VALUES (now()) RETURNING 1")
     if is_retired:
         ask("SELECT retire(%s, 1, '{1,2}', 'coded', interval '0')", UUID(int=1))
