@@ -41,6 +41,10 @@ UNCOMMITTED = "uncommitted-upload"
 UNKNOWN_RECORDS = "unknown-records"
 REPLACED = "replaced-copy"
 NOT_THERE = "The drive was missing when the database was rebuilt."
+_NOT_LINKED = (
+    "{path}: some files could not be linked into quarantine, and stay in place. The Django admin"
+    " lists those that the store does not use under Kept shards."
+)
 
 # The database sorts the shards by segment, because they may not fit in memory.
 _FOUND = "CREATE TEMP TABLE found_shard (id uuid, drive_and_shard text) ON COMMIT DROP"
@@ -432,6 +436,8 @@ class Reconciler:
             kept = (row_id, name.segment, name.epoch, name.index, drive, name.path, reason)
             self._connection.execute(_KEEP_IN_PLACE, kept)
             line += f" (could not be linked, and is kept as {name.path})"
+            if (note := _NOT_LINKED.format(path=directory.path)) not in self._report.notes:
+                self._report.notes.append(note)
         self._report.quarantined.append(line)
 
     def _look_for_records(self, segment: Segment, began: datetime) -> None:

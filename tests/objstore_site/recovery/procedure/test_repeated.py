@@ -133,7 +133,8 @@ def test_a_file_that_a_rebuild_kept_in_place_is_still_kept(source, copy, monkeyp
     pack = SealedPack(source.storage, [5000])
     statements.changed("DELETE FROM change WHERE kind = 'segment'")  # it is never journaled
     monkeypatch.setattr(Directory, "quarantine", lambda *_: False)
-    source.rebuild(without=AWAY)
+    notes = source.rebuild(without=AWAY).notes
+    assert sum("Kept shards" in note for note in notes) == 2  # one for each drive
     make_journal_newer(copy)
     new_key()
 
