@@ -6,6 +6,7 @@ writes until no data needs them, because uploads under the former policy may sti
 
 from __future__ import annotations
 
+import os
 import shutil
 from collections.abc import Callable
 from contextlib import closing
@@ -19,6 +20,7 @@ from buckets.models import Bucket
 from objects.models import Upload
 from objstore_core.base.config import config
 from objstore_core.base.errors import InvalidRequest, OperationAborted
+from objstore_core.base.io.files import sync_directory
 from objstore_core.django_helpers import statements
 from objstore_core.jobs.catalogue import REENCODE
 from objstore_core.jobs.enqueue import enqueue
@@ -30,8 +32,9 @@ from objstore_site.home.drives import remembered_drives
 from objstore_site.recovery import metadata_verification
 from storage_nodes.cluster import copy_holds, draining, drives, holds, policy_record, space
 from storage_nodes.cluster.status_text import size_text
+from storage_nodes.journal.rebuild.directories import QUARANTINE
 from storage_nodes.maintenance import layouts
-from storage_nodes.models import Drive, Node
+from storage_nodes.models import Drive, KeptShard, Node
 from storage_nodes.node import added_drives, one_drive
 from storage_nodes.policy import DEFAULT_GROUP
 
@@ -191,8 +194,11 @@ def _delete_removed(home: Path, kept: Drive) -> None:
     """Only drives that were drained: any other may have data that exists nowhere else."""
     drained = Drive.objects.filter(state=Drive.State.REMOVED).exclude(drained_at=None)
     in_use = {Path(one.path).resolve() for one in _in_use()}
-    for path in {Path(one.path).resolve() for one in drained} - in_use:
-        if path.is_relative_to((home / "drives").resolve()) and path.exists():
+    for drive in drained:
+        path = Path(drive.path).resolve()
+        is_unused = path.is_relative_to((home / "drives").resolve()) and path not in in_use
+        if is_unused and path.exists():
+            _move_quarantine(drive, kept)
             shutil.rmtree(path)
             if not any(path.parent.iterdir()):
                 path.parent.rmdir()
@@ -200,3 +206,24 @@ def _delete_removed(home: Path, kept: Drive) -> None:
         if paths := added_drives.read(state):
             added_drives.replace(state, [one for one in paths if one.resolve() in in_use])
     Node.objects.exclude(pk=kept.node_id).update(state=Node.State.DOWN)
+
+
+def _move_quarantine(drive: Drive, kept: Drive) -> None:
+    """A drain leaves these files behind, and no other drive may have their data."""
+    root, rows = Path(drive.path), KeptShard.objects.filter(drive=drive.pk)
+    folder = Path(kept.path, QUARANTINE)
+    try:
+        files = [(file, file.parent.name) for file in root.glob(f"{QUARANTINE}/*/*")]
+        files += [(root / row.path, row.reason) for row in rows if (root / row.path).exists()]
+        for file, reason in files:
+            target = folder / f"{reason}-drive-{drive.pk}" / file.name
+            target.parent.mkdir(parents=True, exist_ok=True)
+            os.rename(file, target)
+            for directory in (target.parent, folder, folder.parent):
+                sync_directory(directory)
+    except OSError as error:
+        raise OperationAborted(
+            f"{root} was not deleted, because its quarantined files cannot be moved to {folder}:"
+            f" {error.strerror}. {_AGAIN} when you have moved or deleted them."
+        ) from None
+    rows.delete()

@@ -193,6 +193,8 @@ class Recovery:
             f"{cause} Rebuilt it from {counted(result.drives_found, 'drive')}, with"
             f" {counted(result.rows['version'], 'version')}, up to {result.reached}."
         )
+        if result.quarantined:
+            self._say("Files that the journal does not account for were quarantined on the drives.")
         for line in (*result.notes, *lost):
             self._say(line)
         return result

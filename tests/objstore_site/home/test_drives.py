@@ -14,7 +14,13 @@ from buckets import default_policy as policy_service
 from objstore_api.dashboard import attention
 from objstore_core.base import notices
 from objstore_core.base.config import config, override
-from objstore_core.base.errors import ConfigurationError, InvalidRequest, NodeUnreachable
+from objstore_core.base.errors import (
+    ConfigurationError,
+    InvalidRequest,
+    NodeUnreachable,
+    OperationAborted,
+)
+from objstore_core.base.names import new_id
 from objstore_core.jobs import instance
 from objstore_core.jobs.models import StoreInstance
 from objstore_core.tenants.models import Audit, Tenant
@@ -28,7 +34,7 @@ from objstore_site.startup.facts import Invocation
 from objstore_site.startup.gathering import gather
 from objstore_site.startup.planning import Step
 from storage_nodes.cluster import default_policy, expansion, replacement
-from storage_nodes.models import DefaultPolicy, Drive, Node
+from storage_nodes.models import DefaultPolicy, Drive, KeptShard, Node
 from storage_nodes.node import added_drives, one_drive
 from storage_nodes.node.identity import IDENTITY
 from storage_nodes.policy import policy
@@ -299,6 +305,46 @@ def test_a_coded_bucket_gets_its_directories_at_the_next_start_and_changes_no_de
     assert (len(registered()), default_policy.current()) == (6, "rep-1")
     with pytest.raises(InvalidRequest, match="bucket coded"):
         consolidate(print, actor="test")
+
+
+def drained_drive_with_unknown_files(home):
+    prepare()
+    kept, path = Drive.objects.get(), home / "drives/node-2/drive-1"
+    drive = Drive.objects.create(
+        uuid=new_id(), node=kept.node, path=path, state=Drive.State.REMOVED, drained_at=Now()
+    )
+    for name in ("quarantine/unknown-segment/linked", "shards/aa/bb/kept", "shards/aa/bb/garbage"):
+        (path / name).parent.mkdir(parents=True, exist_ok=True)
+        (path / name).write_text(name)
+    for name in ("kept", "deleted-by-the-operator"):
+        place = {"epoch": 1, "index": 0, "drive": drive.pk, "path": f"shards/aa/bb/{name}"}
+        KeptShard.objects.create(id=new_id(), segment_id=new_id(), reason="replaced-copy", **place)
+    return drive, one_drive.drive_path(home) / "quarantine"
+
+
+def test_consolidation_moves_quarantined_files_to_the_remaining_drive(single, home):
+    drive, quarantine = drained_drive_with_unknown_files(home)
+
+    consolidate(print, actor="test")
+
+    moved = {str(file.relative_to(quarantine)): file.read_text() for file in quarantine.glob("*/*")}
+    assert moved == {
+        f"unknown-segment-drive-{drive.pk}/linked": "quarantine/unknown-segment/linked",
+        f"replaced-copy-drive-{drive.pk}/kept": "shards/aa/bb/kept",
+    }
+    assert not drive.path.exists()
+    assert not KeptShard.objects.exists()
+
+
+def test_consolidation_keeps_a_drive_whose_quarantine_cannot_be_moved(single, home):
+    drive, quarantine = drained_drive_with_unknown_files(home)
+    quarantine.touch()
+
+    with pytest.raises(OperationAborted, match="was not deleted"):
+        consolidate(print, actor="test")
+
+    assert (drive.path / "quarantine/unknown-segment/linked").exists()
+    assert (drive.path / "shards/aa/bb/kept").exists()
 
 
 def test_drives_outside_the_home_are_not_consolidated():
