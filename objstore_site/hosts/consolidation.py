@@ -8,6 +8,7 @@ from __future__ import annotations
 
 import os
 import shutil
+from collections import defaultdict
 from collections.abc import Callable
 from contextlib import closing
 from pathlib import Path
@@ -194,11 +195,13 @@ def _delete_removed(home: Path, kept: Drive) -> None:
     """Only drives that were drained: any other may have data that exists nowhere else."""
     drained = Drive.objects.filter(state=Drive.State.REMOVED).exclude(drained_at=None)
     in_use = {Path(one.path).resolve() for one in _in_use()}
+    ids_by_path: dict[Path, list[int]] = defaultdict(list)  # a later drive may reuse a path
     for drive in drained:
-        path = Path(drive.path).resolve()
+        ids_by_path[Path(drive.path).resolve()].append(drive.pk)
+    for path, drive_ids in ids_by_path.items():
         is_unused = path.is_relative_to((home / "drives").resolve()) and path not in in_use
         if is_unused and path.exists():
-            _move_quarantine(drive, kept)
+            _move_quarantine(path, drive_ids, kept)
             shutil.rmtree(path)
             if not any(path.parent.iterdir()):
                 path.parent.rmdir()
@@ -208,15 +211,17 @@ def _delete_removed(home: Path, kept: Drive) -> None:
     Node.objects.exclude(pk=kept.node_id).update(state=Node.State.DOWN)
 
 
-def _move_quarantine(drive: Drive, kept: Drive) -> None:
+def _move_quarantine(root: Path, drive_ids: list[int], kept: Drive) -> None:
     """A drain leaves these files behind, and no other drive may have their data."""
-    root, rows = Path(drive.path), KeptShard.objects.filter(drive=drive.pk)
+    rows = KeptShard.objects.filter(drive__in=drive_ids)
     folder = Path(kept.path, QUARANTINE)
     try:
-        files = [(file, file.parent.name) for file in root.glob(f"{QUARANTINE}/*/*")]
-        files += [(root / row.path, row.reason) for row in rows if (root / row.path).exists()]
-        for file, reason in files:
-            target = folder / f"{reason}-drive-{drive.pk}" / file.name
+        files = {file: file.parent.name for file in root.glob(f"{QUARANTINE}/*/*")}
+        for row in rows:
+            if (root / row.path).exists():  # a linked file of the same name may have other bytes
+                files[root / row.path] = f"{row.reason}-in-place"
+        for file, reason in files.items():
+            target = folder / f"{reason}-drive-{max(drive_ids)}" / file.name
             target.parent.mkdir(parents=True, exist_ok=True)
             os.rename(file, target)
             for directory in (target.parent, folder, folder.parent):

@@ -330,10 +330,34 @@ def test_consolidation_moves_quarantined_files_to_the_remaining_drive(single, ho
     moved = {str(file.relative_to(quarantine)): file.read_text() for file in quarantine.glob("*/*")}
     assert moved == {
         f"unknown-segment-drive-{drive.pk}/linked": "quarantine/unknown-segment/linked",
-        f"replaced-copy-drive-{drive.pk}/kept": "shards/aa/bb/kept",
+        f"replaced-copy-in-place-drive-{drive.pk}/kept": "shards/aa/bb/kept",
     }
     assert not drive.path.exists()
     assert not KeptShard.objects.exists()
+
+
+def test_consolidation_moves_the_kept_files_of_each_drive_that_had_the_path(single, home):
+    earlier, quarantine = drained_drive_with_unknown_files(home)
+    later = Drive.objects.create(
+        uuid=new_id(), node=earlier.node, path=earlier.path, state=earlier.state, drained_at=Now()
+    )
+    KeptShard.objects.update(drive=later.pk)
+
+    consolidate(print, actor="test")
+
+    assert [file.read_text() for file in quarantine.glob("*/kept")] == ["shards/aa/bb/kept"]
+    assert not KeptShard.objects.exists()
+
+
+def test_consolidation_does_not_replace_a_quarantined_file_with_a_kept_one(single, home):
+    drive, quarantine = drained_drive_with_unknown_files(home)
+    (drive.path / "quarantine/replaced-copy").mkdir()
+    (drive.path / "quarantine/replaced-copy/kept").write_text("before a repair")
+
+    consolidate(print, actor="test")
+
+    moved = {file.read_text() for file in quarantine.glob("*/kept")}
+    assert moved == {"before a repair", "shards/aa/bb/kept"}
 
 
 def test_consolidation_keeps_a_drive_whose_quarantine_cannot_be_moved(single, home):
