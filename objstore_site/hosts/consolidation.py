@@ -193,14 +193,15 @@ def _remove(others: QuerySet[Drive], actor: str) -> None:
 
 def _delete_removed(home: Path, kept: Drive) -> None:
     """Only drives that were drained: any other may have data that exists nowhere else."""
-    drained = Drive.objects.filter(state=Drive.State.REMOVED).exclude(drained_at=None)
+    removed = Drive.objects.filter(state=Drive.State.REMOVED)
+    drained = set(removed.exclude(drained_at=None).values_list("pk", flat=True))
     in_use = {Path(one.path).resolve() for one in _in_use()}
     ids_by_path: dict[Path, list[int]] = defaultdict(list)  # a later drive may reuse a path
-    for drive in drained:
+    for drive in removed:
         ids_by_path[Path(drive.path).resolve()].append(drive.pk)
     for path, drive_ids in ids_by_path.items():
         is_unused = path.is_relative_to((home / "drives").resolve()) and path not in in_use
-        if is_unused and path.exists():
+        if is_unused and max(drive_ids) in drained and path.exists():
             _move_quarantine(path, drive_ids, kept)
             shutil.rmtree(path)
             if not any(path.parent.iterdir()):

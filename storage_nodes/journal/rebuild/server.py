@@ -102,12 +102,12 @@ def _run(directory: Directory, operation: str, name: str = "", reason: str = "")
 
 
 def _read_error(path: Path) -> str | None:
-    """Why the file cannot be read to its end. None if it can, or if it is absent."""
+    """Why the file cannot be read to its end. None if it can, or if the cause is no damage."""
     try:
         with path.open("rb") as file:
             while file.read(_PIECE_BYTES):
                 pass
-    except FileNotFoundError:
+    except (FileNotFoundError, PermissionError):
         return None
     except OSError as error:
         return error.strerror or str(error)

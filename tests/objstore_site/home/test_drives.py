@@ -349,6 +349,15 @@ def test_consolidation_moves_the_kept_files_of_each_drive_that_had_the_path(sing
     assert not KeptShard.objects.exists()
 
 
+def test_consolidation_keeps_an_undrained_drive_at_a_drained_ones_path(single, home):
+    earlier, _ = drained_drive_with_unknown_files(home)
+    Drive.objects.create(uuid=new_id(), node=earlier.node, path=earlier.path, state=earlier.state)
+
+    consolidate(print, actor="test")
+
+    assert (earlier.path / "shards/aa/bb/garbage").exists()
+
+
 def test_consolidation_does_not_replace_a_quarantined_file_with_a_kept_one(single, home):
     drive, quarantine = drained_drive_with_unknown_files(home)
     (drive.path / "quarantine/replaced-copy").mkdir()

@@ -256,6 +256,21 @@ def test_a_bad_sector_in_another_hosts_journal_costs_only_that_copy(source, monk
     assert (found.snapshot.name, found.gaps) == (snapshot, [])
 
 
+def test_a_wrong_permission_on_another_host_is_no_bad_sector(source, monkeypatch):
+    _, names = whole_only_on_drive_4(source)
+    paths, real = copy_drives(source), Path.open
+
+    def opened(path, *arguments, **options):
+        if path == paths[4] / names[0].path:
+            raise PermissionError(errno.EACCES, os.strerror(errno.EACCES))
+        return real(path, *arguments, **options)
+
+    monkeypatch.setattr(Path, "open", opened)
+
+    with on_another_host(monkeypatch, paths[4]) as host, pytest.raises(ConfigurationError):
+        host.directories()[0].file(names[0])
+
+
 def test_a_download_that_breaks_off_is_no_bad_sector(source, monkeypatch):
     _, names = whole_only_on_drive_4(source)
     paths = copy_drives(source)
