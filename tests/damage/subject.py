@@ -21,10 +21,11 @@ from tests.support.accident_host import Server
 from tests.support.local_store import wait_for
 
 MAINTENANCE = [name for name, one in FAMILIES.items() if one.every_s and name != "backup"]
+# The model's only part belongs to the upload of the key `open`.
 _EXTENTS = """
-SELECT replace(segment_id::text, '-', ''), key, "offset",
+SELECT replace(segment_id::text, '-', ''), coalesce(key, 'open'), "offset",
        "offset" + coalesce(segment_record_length(record_size), length)
-  FROM extent JOIN version v ON v.id = version_id
+  FROM extent LEFT JOIN version v ON v.id = version_id
 """
 _OWE = """SELECT owe(name, '', 0, NULL, '{"full": true}') FROM unnest(%s::text[]) name"""
 _WAITING = """
@@ -191,10 +192,18 @@ class Subject:
             if file.name.startswith(segment) and first < stop and start < end
         }
 
+    def _has_lost_part(self):
+        """No client can read a part, so the store's report counts if the part's bytes were hit."""
+        if "open" not in self.may_be_lost:
+            return False
+        report = json.loads(self.store.command("durability", "lost", "--json").stdout)
+        return any(one.get("part_number") for one in report)
+
     def _check_status(self, lost):
         def is_true():
             self._status = json.loads(self.store.command("status", "--json").stdout)
-            return (self._status["state"] in ("healthy", "warning")) != bool(lost)
+            has_loss = bool(lost) or self._has_lost_part()
+            return (self._status["state"] in ("healthy", "warning")) != has_loss
 
         wait_for(is_true, "a true status", within_s=20, tail=lambda: str(self._status["problems"]))
         if lost:
