@@ -28,6 +28,7 @@ from tests.support.local_store import wait_for
 
 ROUNDS = [f"{fault}:{role}" for fault in FAULTS for role in ("primary", "standby")]
 _WITHIN_S = 240
+_BACKUP_RETRY_S = 300
 
 
 def content(key):
@@ -72,7 +73,8 @@ class Run:
                 print(f"  {self._seen}", flush=True)
         host.start()
         self._wait(self._are_all_ready, "all hosts")
-        self._wait(lambda: self._is_whole(others[0]), "a healthy status")
+        # A backup that the fault made fail stays in status until the store has retried it.
+        self._wait(lambda: self._is_whole(others[0]), "a healthy status", extra_s=_BACKUP_RETRY_S)
         assert self._store_ids() == self._stores
         self.read_back(host, since=began - 30)
         verified = others[0].ask("cluster", "verify")
@@ -135,11 +137,11 @@ class Run:
     def _store_ids(self):
         return {location.cluster_of(one.home / "keys/node.key") for one in self.cluster.hosts}
 
-    def _wait(self, condition, what):
+    def _wait(self, condition, what, extra_s=0):
         def paced():
             return condition() or time.sleep(2)
 
-        wait_for(paced, what, within_s=_WITHIN_S, tail=lambda: str(self._seen))
+        wait_for(paced, what, within_s=_WITHIN_S + extra_s, tail=lambda: str(self._seen))
 
 
 def _keep_logs(cluster, directory):
