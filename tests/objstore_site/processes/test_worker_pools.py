@@ -29,7 +29,8 @@ def test_a_plain_worker_runs_both_pools_and_ends_with_them(process_environment, 
             parent = psutil.Process(worker.pid)
 
             def pools():
-                found = {child.cmdline()[-1]: child for child in parent.children()}
+                # A command line is empty during exec.
+                found = {"".join(one.cmdline()[-1:]): one for one in parent.children()}
                 return set(found) == {STORAGE, EXTERNAL} and found
 
             children = wait_for(pools, "both pools")
