@@ -24,6 +24,7 @@ class MemoryShardStore:
         self.is_silent = False
         self.shards: dict[FileName, bytearray] = {}
         self.trashed: dict[FileName, tuple[datetime, bytearray]] = {}
+        self.quarantined: list[tuple[FileName, bytes]] = []
         self.ages_s: dict[FileName, float | None] = {}
 
     async def create(
@@ -78,6 +79,12 @@ class MemoryShardStore:
         _, held = self.trashed.pop(name)
         self.shards.setdefault(name, held)
         return True
+
+    async def quarantine(self, name: FileName, reason: str) -> bool:
+        self.check_writable()
+        if name in self.shards:
+            self.quarantined.append((name, bytes(self.shards[name])))
+        return name in self.shards
 
     async def empty_trash(self, age_s: float) -> int:
         self.check_writable()

@@ -44,6 +44,12 @@ from storage_nodes.segment_models import (
 _IS_UNUSED = """NOT EXISTS (
     SELECT FROM segment s WHERE (s.id, s.epoch) = (kept_shard.segment_id, kept_shard.epoch)
        AND s.state <> 'dead' AND s.drives[kept_shard.index + 1] = kept_shard.drive)
+AND NOT EXISTS (
+    SELECT FROM retired_layout r
+     WHERE (r.segment_id, r.epoch) = (kept_shard.segment_id, kept_shard.epoch)
+       AND r.trashed_at IS NULL AND r.drives[kept_shard.index + 1] = kept_shard.drive)
+AND (EXISTS (SELECT FROM segment s WHERE s.id = kept_shard.segment_id)
+     OR NOT EXISTS (SELECT FROM extent e WHERE e.segment_id = kept_shard.segment_id))
 """
 
 
@@ -216,7 +222,8 @@ class RetiredLayoutAdmin(LongList):
 class KeptShardAdmin(ReadOnlyAdmin):
     """Quarantined files that stay under their own names, until you delete them.
 
-    A file that a segment uses is left out, because deleting it would destroy live objects.
+    A file is left out while a segment uses it, or its replacement is incomplete, because
+    deleting it could destroy live objects.
     """
 
     list_display = ("drive", "path", "reason")

@@ -33,10 +33,10 @@ from objstore_site.home.drives import remembered_drives
 from objstore_site.recovery import metadata_verification
 from storage_nodes.cluster import copy_holds, draining, drives, holds, policy_record, space
 from storage_nodes.cluster.status_text import size_text
-from storage_nodes.journal.rebuild.directories import QUARANTINE
 from storage_nodes.maintenance import layouts
 from storage_nodes.models import Drive, KeptShard, Node
 from storage_nodes.node import added_drives, one_drive
+from storage_nodes.node.quarantine import QUARANTINE
 from storage_nodes.policy import DEFAULT_GROUP
 
 _POLICY = "rep-1"

@@ -40,9 +40,10 @@ from storage_nodes.node.fence import Fence
 from storage_nodes.node.folders import Folders
 from storage_nodes.node.history_mark import HistoryMark, Mark
 from storage_nodes.node.identity import Identity
-from storage_nodes.node.naming import Naming
+from storage_nodes.node.naming import Naming, SourceUnreadable
 from storage_nodes.node.page import GONE, Page
 from storage_nodes.node.promised_space import PromisedSpace
+from storage_nodes.node.quarantine import Quarantine
 from storage_nodes.node.stalls import Stalls
 from storage_nodes.node.trash import Trash
 from storage_nodes.stores.base import Buffer, Purpose, ShardStat, Space
@@ -127,6 +128,7 @@ class Drive:
         if not fence.is_up:
             self._drafts.sweep()
         self.trash_bin = Trash(disk, root, self._folders, naming)
+        self._quarantine = Quarantine(root, self._folders, naming)
         self.history = HistoryMark(disk, root)
         self.device = volume.device if volume else os.fstat(root.fd).st_dev
         self.disks = volume.disks if volume else ()
@@ -286,6 +288,15 @@ class Drive:
     def restore(self, name: FileName) -> bool:
         with self._guard("restore"), self._folders.pinned(name.folder):
             return self.trash_bin.restore(name)
+
+    def quarantine(self, name: FileName, reason: str) -> bool:
+        with self._guard("quarantine"):
+            try:
+                is_there = self._quarantine.add(name, reason)
+            except SourceUnreadable as error:
+                raise self._reading_failed(name, error) from error
+            self._verify()  # a drive that has left has no files either
+            return is_there
 
     def empty_trash(self, age_s: float) -> int:
         with self._guard("empty_trash"):

@@ -93,6 +93,7 @@ class HttpDoor:
                 web.post(f"{drive}{shard}/verify", self._verify),
                 web.post(f"{drive}{shard}/trash", self._trash),
                 web.post(f"{drive}{shard}/restore", self._restore),
+                web.post(f"{drive}{shard}/quarantine", self._quarantine),
                 web.post(f"{drive}{shard}/report_error", self._report_error),
                 web.post(drive + file, self._create),
                 web.put(drive + file, self._write),
@@ -281,6 +282,12 @@ class HttpDoor:
         name = _shard(request)
         slot = self._allowed(request, "restore", name)
         return _json(await _in_drive(slot, lambda drive: drive.restore(name)))
+
+    async def _quarantine(self, request: web.Request) -> web.Response:
+        name = _shard(request)
+        slot = self._allowed(request, "quarantine", name)
+        reason = request.query["reason"]
+        return _json(await _in_drive(slot, lambda drive: drive.quarantine(name, reason)))
 
     async def _report_error(self, request: web.Request) -> web.Response:
         name = _shard(request)

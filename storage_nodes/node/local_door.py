@@ -268,6 +268,8 @@ def _do_plain(
             return drive.trash(_named(name), is_replaced=bool(arguments.get("replaced")))
         case "restore":
             return drive.restore(_named(name))
+        case "quarantine":
+            return drive.quarantine(_named(name), str(arguments["reason"]))
         case "empty_trash":
             return drive.empty_trash(float(arguments["age"]))
         case "names":

@@ -180,6 +180,9 @@ class ShardStore(Protocol):
     async def restore(self, name: FileName) -> bool:
         """Bring a trashed shard back under its name, durably; False when it is nowhere."""
 
+    async def quarantine(self, name: FileName, reason: str) -> bool:
+        """Keep the file's bytes in `quarantine/` too, durably. False if it does not exist."""
+
     async def empty_trash(self, age_s: float) -> int:
         """Delete for good what was trashed so long ago, by the drive's own clock; how many files
         that were.

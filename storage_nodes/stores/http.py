@@ -255,6 +255,9 @@ class HttpShardStore:
     async def restore(self, name: FileName) -> bool:
         return bool(await self.of_shard("POST", name, "restore"))
 
+    async def quarantine(self, name: FileName, reason: str) -> bool:
+        return bool(await self.of_shard("POST", name, "quarantine", {"reason": reason}))
+
     async def empty_trash(self, age_s: float) -> int:
         return int(await self._of_drive("POST", "empty_trash", query={"age": repr(age_s)}))
 

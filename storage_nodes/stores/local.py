@@ -135,6 +135,10 @@ class LocalShardStore:
         done, _ = await self._ask("restore", name, {})
         return bool(done)
 
+    async def quarantine(self, name: FileName, reason: str) -> bool:
+        done, _ = await self._ask("quarantine", name, {"reason": reason})
+        return bool(done)
+
     async def empty_trash(self, age_s: float) -> int:
         count, _ = await self._ask("empty_trash", None, {"age": age_s})
         return int(count)

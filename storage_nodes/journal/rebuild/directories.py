@@ -36,11 +36,11 @@ from storage_nodes.formats.shard_name import (
 from storage_nodes.journal.rebuild.spool import Spool
 from storage_nodes.node import history_mark, trash
 from storage_nodes.node.disk import CWD, Disk, OwnedFd
+from storage_nodes.node.folders import Folders
 from storage_nodes.node.identity import IDENTITY, DriveLocked, DriveRefused, lock, read_identity
 from storage_nodes.node.naming import Naming
+from storage_nodes.node.quarantine import QUARANTINE, Quarantine
 from storage_nodes.volumes import volume
-
-QUARANTINE = "quarantine"
 
 
 @dataclass(frozen=True, slots=True)
@@ -69,6 +69,7 @@ class Directory:
         self._lock = lock(self._root.fd)
         is_trusted = volume.describe(path).syncs_directories
         self._naming = Naming(Disk(), self._root, trusts_directory_sync=is_trusted)
+        self._quarantine = Quarantine(self._root, Folders(Disk(), self._root), self._naming)
         self.shards = Spool(FoundShard)
         self.trashed: dict[ShardName, Path] = {}
         # Names of files that are not what they should be, and why.
@@ -116,16 +117,10 @@ class Directory:
 
     def quarantine(self, name: ShardName, reason: str) -> bool:
         """Keep these bytes whatever becomes of the name; False where the drive takes no writes."""
-        folder = self.path / QUARANTINE / reason
         try:
-            folder.mkdir(parents=True, exist_ok=True)
-            with suppress(FileExistsError):
-                self._naming.link_or_copy(name.path, f"{QUARANTINE}/{reason}/{name}")
-            for each in (folder, folder.parent, self.path):
-                sync_directory(each)
+            return self._quarantine.add(name, reason)
         except OSError:
             return False
-        return True
 
     def restore(self, name: ShardName) -> FoundShard | None:
         """Give a trashed shard that is still needed its name back; None where it is of no use."""

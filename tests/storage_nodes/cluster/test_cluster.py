@@ -13,7 +13,7 @@ from objstore_core.base import clock
 from objstore_core.jobs.models import Change
 from objstore_core.tenants.models import Audit
 from storage_nodes.cluster.registration import register_node
-from storage_nodes.models import Drive, KeptShard, Node, Segment, SegmentShard
+from storage_nodes.models import Drive, KeptShard, Node, RetiredLayout, Segment, SegmentShard
 from tests.support import session
 from tests.support.clusters import record_journal, store_coded
 from tests.support.commands import run, run_json
@@ -196,6 +196,11 @@ def test_admin_lists_a_kept_shard_only_while_no_segment_uses_it(admin_client: An
 
     assert listed() == ["0"]
     Segment.objects.update(state="dead")
+    RetiredLayout.objects.create(
+        segment_id=pack.id, epoch=1, drives=[4, 1], layout="replicated", not_before=clock.now()
+    )
+    assert listed() == ["0"]  # its successor may be incomplete
+    RetiredLayout.objects.update(trashed_at=clock.now())
     assert listed() == ["0", "1"]
 
 

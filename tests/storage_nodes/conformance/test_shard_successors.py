@@ -90,3 +90,12 @@ async def test_a_replaced_shard_is_still_read_by_who_had_it_open(
 
     assert await reader.read(256, 16) == BLOCK[256:272]
     await reader.close()
+
+
+async def test_a_quarantined_shard_keeps_its_name(store: ShardStore, name: ShardName) -> None:
+    assert not await store.quarantine(name, "replaced-copy")
+    await publish(store, name, BLOCK)
+
+    assert await store.quarantine(name, "replaced-copy")
+
+    assert await content(store, name) == BLOCK

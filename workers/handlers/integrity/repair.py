@@ -36,7 +36,7 @@ from storage_nodes.maintenance.layouts import SegmentRow
 from storage_nodes.salvage import losses
 from storage_nodes.salvage.assessment import Assessment
 from workers.handlers.segments import compact
-from workers.helpers import salvaging
+from workers.helpers import kept_files, salvaging
 from workers.helpers.adoption import adopt_any, is_whole, layout_of, spread
 from workers.helpers.storage import Storage, run, storage
 from workers.runtime import repair_pacing
@@ -211,7 +211,8 @@ def _restore_around_losses(row: SegmentRow, found: Assessment, here: Storage) ->
         if not is_better or len(row.drives) == 1:
             layouts.mended(row, index, own)
             continue
-        drive = own if own in writable else _targets(row, [index], here).get(index)
+        stays = own in writable and kept_files.release_name(row, index, own, here)
+        drive = own if stays else _targets(row, [index], here).get(index)
         may_replace = losses.may_replace_files(row.id, found, config().jobs.trash_s)
         if drive is None or (index in files.bad_sectors and not may_replace):
             waiting += 1
@@ -302,8 +303,9 @@ def _targets(row: SegmentRow, broken: Collection[int], here: Storage) -> dict[in
     takes_writes = {drive.id for drive in candidates}
     targets = {}
     for index in sorted(broken):
-        drive = next((d for d in fresh if layouts.begin_shard(row, index, d)), row.drives[index])
-        if drive in takes_writes:
+        free = (drive for drive in fresh if kept_files.release_name(row, index, drive, here))
+        drive = next((d for d in free if layouts.begin_shard(row, index, d)), row.drives[index])
+        if drive in takes_writes and kept_files.release_name(row, index, drive, here):
             targets[index] = drive
     return targets
 

@@ -34,7 +34,7 @@ from storage_nodes.maintenance.verify.rows import named_records
 from storage_nodes.maintenance.verify.shard import Expected, Verdict
 from storage_nodes.salvage import losses
 from workers.handlers.integrity import scrub_metadata
-from workers.helpers import salvaging
+from workers.helpers import kept_files, salvaging
 from workers.helpers.adoption import layout_of
 from workers.helpers.storage import Storage, run, storage
 from workers.runtime.context import Context
@@ -225,7 +225,7 @@ def _ensure_consistent(row: SegmentRow, intact: Mapping[int, Verdict], here: Sto
     metrics.scrub_findings.add(("inconsistent",))
     wrong = odd_ones(code, signatures)
     log.error("Parity and data disagree", extra={"segment": str(row.id), "shards": wrong})
-    if len(wrong) != 1:
+    if len(wrong) != 1 or not kept_files.release_name(row, wrong[0], row.drives[wrong[0]], here):
         return False
     trusted = intact.keys() - wrong
     sources = tuple(drive if at in trusted else 0 for at, drive in enumerate(row.drives))

@@ -19,7 +19,7 @@ from storage_nodes.maintenance import layouts, rebuild
 from storage_nodes.maintenance.copies import Copies
 from storage_nodes.maintenance.layouts import SegmentRow
 from workers.handlers.integrity import repair
-from workers.helpers import salvaging
+from workers.helpers import kept_files, salvaging
 from workers.helpers.adoption import layout_of
 from workers.helpers.storage import Storage, run
 from workers.runtime.context import Context
@@ -29,6 +29,8 @@ log = logging.getLogger(__name__)
 
 def move_shard(row: SegmentRow, move: Move, here: Storage, context: Context) -> bool:
     """False, with the segment unchanged, if it was modified concurrently or a drive failed."""
+    if not kept_files.release_name(row, move.index, move.drive, here):
+        return False
     if not layouts.begin_shard(row, move.index, move.drive):
         return False
     try:

@@ -14,7 +14,7 @@ from storage_nodes.erasure.signature import Signature
 from storage_nodes.formats.shard_file import HEADER_SIZE, BlockSums
 from storage_nodes.formats.shard_name import ShardName
 from storage_nodes.maintenance import checks, layouts
-from storage_nodes.models import SegmentCheck
+from storage_nodes.models import KeptShard, SegmentCheck
 from tests.support.coded import coded
 from tests.support.drives import SealedPack, ask
 from tests.support.sparse import coded_packs
@@ -58,6 +58,18 @@ def test_a_scheduled_pass_finds_damaged_parity_and_copies_once_they_are_due(driv
     assert [bool(at) for at in SegmentCheck.objects.get(pk=row.id).verified] == [True] * 8 + [False]
     assert checks.coverage()["overdue"] == 0
     assert not list(scrub.scrub("", None, Claim()))
+
+
+def test_an_inconsistent_shard_that_a_recovery_kept_is_quarantined_first(drives):
+    row = stored(drives)
+    falsify(drives, row, 2)
+    before, drive = bytes(file_of(drives, row, 2)), row.drives[2]
+    KeptShard.objects.create(id=uuid4(), segment_id=row.id, epoch=row.epoch, index=2, drive=drive)
+
+    perform(scrub.scrub, full=True)
+
+    assert file_of(drives, row, 2) != before
+    assert drives.everything[drive].quarantined == [(coded(row).name(2), before)]
 
 
 def test_one_inconsistent_shard_is_rewritten_and_two_are_reported(drives):

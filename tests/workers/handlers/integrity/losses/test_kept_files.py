@@ -6,6 +6,7 @@ from objstore_core.base.config import override
 from objstore_core.base.errors import NotEnoughShards
 from storage_nodes.formats.shard_name import ShardName
 from storage_nodes.maintenance import layouts, retired
+from storage_nodes.models import KeptShard
 from storage_nodes.salvage import losses
 from tests.support.drives import ask
 from tests.support.lost_data import (
@@ -49,6 +50,21 @@ def test_a_sector_that_fails_after_the_assessment_is_not_replaced_by_zeros(bench
     fail_reads(monkeypatch, bench.files()[0], 2 * SECTOR, 3 * SECTOR)
     with pytest.raises(NotEnoughShards, match="just readable"):
         salvaging.best_file(bench.row, 0, found, bench.drives)
+
+
+def test_a_file_that_a_recovery_kept_is_quarantined_before_a_salvage_replaces_it(bench):
+    bench.fill("rep-3")
+    bench.spoil()
+    row, file = bench.row, bench.files()[0]
+    file[-60_000] ^= 1  # the other copies have this record
+    before = bytes(file)
+    KeptShard.objects.create(id=row.id, segment_id=row.id, epoch=1, index=0, drive=row.drives[0])
+
+    bench.maintain()
+
+    assert recorded()
+    assert bench.drives.file(row.drives[0], row.id, 1, 0) != before
+    assert bench.drives.everything[row.drives[0]].quarantined == [(ShardName(row.id, 1, 0), before)]
 
 
 def test_a_drain_waits_for_read_errors_to_pass(bench, monkeypatch):
