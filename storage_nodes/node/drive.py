@@ -22,6 +22,7 @@ from objstore_core.base.errors import (
     DriveFull,
     DriveGone,
     NodeUnreachable,
+    OperationAborted,
     OperationNotImplemented,
     RemovalHeld,
     ShardCorrupt,
@@ -43,7 +44,7 @@ from storage_nodes.node.identity import Identity
 from storage_nodes.node.naming import Naming, SourceUnreadable
 from storage_nodes.node.page import GONE, Page
 from storage_nodes.node.promised_space import PromisedSpace
-from storage_nodes.node.quarantine import Quarantine
+from storage_nodes.node.quarantine import QUARANTINE, Quarantine
 from storage_nodes.node.stalls import Stalls
 from storage_nodes.node.trash import Trash
 from storage_nodes.stores.base import Buffer, Purpose, ShardStat, Space
@@ -295,6 +296,12 @@ class Drive:
                 is_there = self._quarantine.add(name, reason)
             except SourceUnreadable as error:
                 raise self._reading_failed(name, error) from error
+            except (PermissionError, NotADirectoryError) as error:
+                self._verify()
+                # The drive can still take shards, so it is not fenced.
+                raise OperationAborted(
+                    f"The file cannot be added to {QUARANTINE}/ on its drive: {error.strerror}."
+                ) from error
             self._verify()  # a drive that has left has no files either
             return is_there
 

@@ -8,7 +8,7 @@ from uuid import UUID
 
 import pytest
 
-from objstore_core.base.errors import DriveFull, ShardCorrupt
+from objstore_core.base.errors import DriveFenced, DriveFull, OperationAborted, ShardCorrupt
 from storage_nodes.formats.shard_name import ShardName
 from tests.support.disks import DriveOnDisk
 
@@ -56,6 +56,27 @@ def test_a_reason_is_no_path(made, reason):
         made.drive.quarantine(NAME, reason)
 
     assert not (made.path / "quarantine").exists()
+
+
+def test_a_file_in_place_of_the_directory_does_not_fence_the_drive(made):
+    (made.path / "quarantine").touch()
+
+    with pytest.raises(OperationAborted, match="quarantine/ on its drive: Not a directory"):
+        made.drive.quarantine(NAME, "why")
+
+    assert not made.drive.fence.is_up
+
+
+@pytest.mark.parametrize(
+    ("operation", "answer"), [("mkdir", OperationAborted), ("fsync", DriveFenced)]
+)
+def test_a_wrong_permission_fences_the_drive_only_in_a_sync(made, operation, answer):
+    made.disk.fail(operation, errno.EACCES)
+
+    with pytest.raises(answer):
+        made.drive.quarantine(NAME, "why")
+
+    assert made.drive.fence.is_up == (answer is DriveFenced)
 
 
 @without_links
