@@ -1,20 +1,22 @@
 """Rebalance and drain move shards without losing any."""
 
 from dataclasses import replace
+from unittest.mock import AsyncMock
 from uuid import uuid4
 
 import pytest
 
 from objstore_core.base import failpoints
-from objstore_core.base.errors import FailpointRaised, InvalidRequest
+from objstore_core.base.errors import FailpointRaised, InvalidRequest, OperationAborted
 from objstore_core.django_helpers import statements
 from objstore_core.jobs.models import Job
 from objstore_core.jobs.step import NotYet
 from storage_nodes.cluster import draining, exposure
 from storage_nodes.cluster import drives as drive_service
+from storage_nodes.cluster.balance import Planner
 from storage_nodes.formats.shard_file import HEADER_SIZE
 from storage_nodes.maintenance import layouts
-from storage_nodes.models import Drive, Node, SegmentCheck, Zone
+from storage_nodes.models import Drive, KeptShard, Node, SegmentCheck, Zone
 from tests.support.coded import payload_of
 from tests.support.drives import SealedPack
 from tests.support.holds import held
@@ -137,6 +139,20 @@ def test_a_drain_waits_for_a_target_and_reconstructs_a_corrupt_shard(drives):
     drives.remove(row.drives[0])
     assert_intact(drives, pack)
     assert exposure.summary()["tolerance"]["zones"] == 1
+
+
+def test_a_drain_passes_over_a_drive_that_cannot_quarantine_a_kept_file(drives):
+    [pack] = coded_packs(drives, 1)
+    row = layouts.segment(pack.id)
+    draining.start(Drive.objects.filter(pk=row.drives[0]), actor="test")
+    best = Planner(drives.drives, drives.writable()).evacuate(row, 0, "drain").drive
+    KeptShard.objects.create(id=uuid4(), segment_id=row.id, epoch=row.epoch, index=0, drive=best)
+    drives.everything[best].quarantine = AsyncMock(side_effect=OperationAborted())
+
+    perform(drain.drain, row.drives[0])
+
+    assert layouts.segment(pack.id).drives[0] not in (row.drives[0], best)
+    assert KeptShard.objects.exists()
 
 
 def test_a_drain_that_leaves_too_few_drives_changes_nothing(drives):
