@@ -59,7 +59,7 @@ ON CONFLICT (name) DO UPDATE SET interval_s = excluded.interval_s
 """
 # Statements of requests whose process may be dead; the one that asks this is not one of them.
 UNDER_WAY = """
-SELECT 1 FROM pg_stat_activity
+SELECT application_name, state, wait_event, query FROM pg_stat_activity
 WHERE backend_type = 'client backend' AND pid <> pg_backend_pid() AND xact_start < %s
 """
 
@@ -134,6 +134,7 @@ class Hurt(Worked):
             lambda: sql(self.store, UNDER_WAY, *now[0]) == [],
             "the statements of lost requests to end",
             within_s=BACK_WITHIN_S,
+            tail=lambda: str(sql(self.store, UNDER_WAY, *now[0])),
         )
 
     def _kill(self, role: str, which: int) -> None:
