@@ -190,7 +190,7 @@ pythons-test: venv ## As root: install on conda-forge's oldest and newest suppor
 
 image-test: venv ## As root: build the image with Podman, and test it in containers
 	$(PYTHON) -m tests.image.build full slim
-	$(PYTHON) -m pytest --timeout 900 $(ARGS) tests/image/check_image.py tests/image/check_contents.py tests/image/check_publish.py
+	$(PYTHON) -m pytest --timeout 900 $(ARGS) tests/image/check_image.py tests/image/check_minio_volume.py tests/image/check_contents.py tests/image/check_publish.py
 
 compose-test: venv ## As root: run both Compose files under Podman, and kill their containers
 	$(PYTHON) -m tests.image.build full postgres redis haproxy host
