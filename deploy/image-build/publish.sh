@@ -6,8 +6,10 @@ refuse() { echo "$1" >&2; exit 2; }
 registry="${REGISTRY:-}"
 registry="${registry#https://}"
 registry="${registry%/}"
-[[ "$registry" =~ ^(localhost|[a-z0-9-]+(\.[a-z0-9-]+)+)(:[0-9]+)?(/[a-z0-9][a-z0-9._-]*)*$ ]] \
-    || refuse "Name the registry in lower case, as in: make publish REGISTRY=registry.example/team"
+# Podman takes a single word without a port for a namespace of its default registry.
+host='(localhost|[a-z0-9-]+(\.[a-z0-9-]+)+)(:[0-9]+)?|[a-z0-9-]+:[0-9]+'
+[[ "$registry" =~ ^($host)(/[a-z0-9][a-z0-9._-]*)*$ ]] \
+    || refuse "Name the registry in lower case, with a domain or a port, as in: make publish REGISTRY=registry.example/team"
 IFS=', ' read -ra platforms <<< "${PLATFORMS:-linux/amd64,linux/arm64}"
 command -v podman > /dev/null || refuse "This needs Podman (Debian: apt install podman qemu-user-static)."
 git diff --quiet HEAD -- || refuse "Commit your changes first, because the images are built from a commit."

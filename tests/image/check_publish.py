@@ -83,6 +83,7 @@ def test_both_images_are_pushed_for_both_platforms(publish, registry, other, mov
         {"then": "git tag -d v1.9.0"},
         {"then": "echo >> Dockerfile"},
         {"REGISTRY": ""},
+        {"REGISTRY": "team"},
     ],
     ids=str,
 )
