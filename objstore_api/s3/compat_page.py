@@ -99,7 +99,8 @@ CompleteMultipartUpload 10,000 parts. The message of `400 MalformedXML` names th
   need RestoreObject. By default, transitions have no minimum size.
 - Metadata and other stored header values come back byte for byte as they were sent.
 - Malformed HTTP is `400 BadRequest`, and headers over 64 KiB or 200 fields are
-  `400 RequestHeaderSectionTooLarge`; both close the connection. HTTP/1.1 without Host, or any
+  `400 RequestHeaderSectionTooLarge`; both close the connection. Header values of more than
+  `limits.header_bytes` (16 KiB) in all get the latter error too. HTTP/1.1 without Host, or any
   request with two, is `400 InvalidRequest`.
 - The path and query may contain raw UTF-8, signed either raw or percent-encoded; invalid UTF-8 is
   `400 InvalidURI`. Raw UTF-8 is not accepted in pipelined requests (`400 BadRequest`),
