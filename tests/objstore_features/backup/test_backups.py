@@ -336,6 +336,20 @@ def test_a_server_without_a_wal_limit_gets_no_slot_and_damage_fails_the_test(ser
     assert entries()[0].state == "failed"
 
 
+def test_the_schedule_takes_a_backup_a_day_after_the_last(server):
+    base_backup.create(go_on)
+    schedule.tick(go_on)
+    assert len(entries()) == 1
+
+    yesterday = note("today") - timedelta(days=1)
+    Backup.objects.update(finished=yesterday)
+    # The upkeep would read the time from the destination again.
+    BackupState.change(attempted=yesterday, maintained=note("later"))
+    schedule.tick(go_on)
+
+    assert [one.state for one in entries()] == ["verified", "verified"]
+
+
 def test_a_new_store_waits_and_only_a_possible_backup_becomes_overdue(server):
     statements.one("SELECT pg_create_physical_replication_slot('objstore_backup', true)")
     schedule.tick(go_on)
