@@ -32,10 +32,12 @@ from objstore_site.home import membership
 from objstore_site.home.drives import remembered_drives
 from objstore_site.recovery import metadata_verification
 from storage_nodes.cluster import copy_holds, draining, drives, holds, policy_record, space
+from storage_nodes.cluster.drive_names import identity_at
 from storage_nodes.cluster.status_text import size_text
 from storage_nodes.maintenance import layouts
 from storage_nodes.models import Drive, KeptShard, Node
 from storage_nodes.node import added_drives, one_drive
+from storage_nodes.node.identity import IDENTITY
 from storage_nodes.node.quarantine import QUARANTINE
 from storage_nodes.policy import DEFAULT_GROUP
 
@@ -193,16 +195,14 @@ def _remove(others: QuerySet[Drive], actor: str) -> None:
 
 def _delete_removed(home: Path, kept: Drive) -> None:
     """Only drives that were drained: any other may have data that exists nowhere else."""
-    removed = Drive.objects.filter(state=Drive.State.REMOVED)
-    drained = set(removed.exclude(drained_at=None).values_list("pk", flat=True))
     in_use = {Path(one.path).resolve() for one in _in_use()}
-    ids_by_path: dict[Path, list[int]] = defaultdict(list)  # a later drive may reuse a path
-    for drive in removed:
-        ids_by_path[Path(drive.path).resolve()].append(drive.pk)
-    for path, drive_ids in ids_by_path.items():
+    by_path: dict[Path, list[Drive]] = defaultdict(list)  # a later drive may reuse a path
+    for drive in Drive.objects.filter(state=Drive.State.REMOVED):
+        by_path[Path(drive.path).resolve()].append(drive)
+    for path, former in by_path.items():
         is_unused = path.is_relative_to((home / "drives").resolve()) and path not in in_use
-        if is_unused and max(drive_ids) in drained and path.exists():
-            _move_quarantine(path, drive_ids, kept)
+        if is_unused and path.exists() and _is_drained(path, former):
+            _move_quarantine(path, [one.pk for one in former], kept)
             shutil.rmtree(path)
             if not any(path.parent.iterdir()):
                 path.parent.rmdir()
@@ -210,6 +210,12 @@ def _delete_removed(home: Path, kept: Drive) -> None:
         if paths := added_drives.read(state):
             added_drives.replace(state, [one for one in paths if one.resolve() in in_use])
     Node.objects.exclude(pk=kept.node_id).update(state=Node.State.DOWN)
+
+
+def _is_drained(path: Path, former: list[Drive]) -> bool:
+    if not (path / IDENTITY).exists():  # an interrupted deletion may have removed it
+        return all(one.drained_at for one in former)
+    return identity_at(path) in {one.uuid for one in former if one.drained_at}
 
 
 def _move_quarantine(root: Path, drive_ids: list[int], kept: Drive) -> None:

@@ -36,7 +36,7 @@ def _at(path: Path) -> Drive | None:
     own = [one for one in registered if (config().home / "nodes" / one.node.name).is_dir()]
     if len(own) == 1:
         return own[0]
-    if (identity := _identity_at(path)) and (mounted := drives.filter(uuid=identity).first()):
+    if (identity := identity_at(path)) and (mounted := drives.filter(uuid=identity).first()):
         return mounted
     if not registered:
         return None
@@ -47,7 +47,8 @@ def _at(path: Path) -> Drive | None:
     )
 
 
-def _identity_at(path: Path) -> UUID | None:
+def identity_at(path: Path) -> UUID | None:
+    """Which of this store's drives the directory is, if any."""
     try:
         root = OwnedFd(os.open(path, os.O_RDONLY | os.O_DIRECTORY))
         return read_identity(root.fd, load(config().nodes.key_file).cluster).drive

@@ -1,5 +1,6 @@
 """Drive paths are remembered, and a new store gets a default policy that fits them."""
 
+import json
 import shutil
 from dataclasses import replace
 from datetime import timedelta
@@ -356,6 +357,22 @@ def test_consolidation_keeps_an_undrained_drive_at_a_drained_ones_path(single, h
     consolidate(print, actor="test")
 
     assert (earlier.path / "shards/aa/bb/garbage").exists()
+
+
+@pytest.mark.parametrize("found", ["drained", "older", "unknown"])
+def test_consolidation_deletes_a_directory_only_if_it_names_a_drained_drive(single, home, found):
+    older, _ = drained_drive_with_unknown_files(home)
+    drained = Drive.objects.create(
+        uuid=new_id(), node=older.node, path=older.path, state=older.state, drained_at=Now()
+    )
+    Drive.objects.filter(pk=older.pk).update(drained_at=None)
+    identity = json.loads((one_drive.drive_path(home) / IDENTITY).read_text())
+    identity["drive"] = str({"drained": drained.uuid, "older": older.uuid}.get(found, new_id()))
+    (older.path / IDENTITY).write_text(json.dumps(identity))
+
+    consolidate(print, actor="test")
+
+    assert (older.path / "shards/aa/bb/garbage").exists() == (found != "drained")
 
 
 def test_consolidation_does_not_replace_a_quarantined_file_with_a_kept_one(single, home):
