@@ -29,3 +29,9 @@ def release_name(row: SegmentRow, index: int, drive: int, here: Storage) -> bool
         return False
     kept.delete()
     return True
+
+
+def describe(row: SegmentRow) -> str:
+    """The kept files of the segment's present layout. Empty if it has none."""
+    kept = KeptShard.objects.filter(segment_id=row.id, epoch=row.epoch).order_by("drive", "index")
+    return " or ".join(map(str, kept))

@@ -81,7 +81,9 @@ def test_a_repair_waits_if_that_drive_is_the_only_one(drives, pack):
     name, content = keep(drives, pack, 1)
     refuse(drives, 1)
 
-    with pytest.raises(NotYet, match="1 shard waiting for a drive"):
+    with pytest.raises(
+        NotYet, match=r"1 shard waiting for a drive, or .* drive 1 to be quarantined"
+    ):
         perform(repair, pack.id)
 
     assert drives.everything[1].shards[name] == content

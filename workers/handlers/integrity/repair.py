@@ -161,8 +161,14 @@ def _restore_broken(
         silent = f"{counted(len(health.unknown), 'shard')} unreachable"
         raise NotYet(silent, after_s=AGAIN_AFTER_S)
     if len(targets) < total:
-        waiting = f"{counted(total - len(targets), 'shard')} waiting for a drive"
-        raise NotYet(waiting, after_s=AGAIN_AFTER_S)
+        raise NotYet(_waiting_text(row, total - len(targets)), after_s=AGAIN_AFTER_S)
+
+
+def _waiting_text(row: SegmentRow, count: int) -> str:
+    text = f"{counted(count, 'shard')} waiting for a drive"
+    if paths := kept_files.describe(row):
+        text += f", or for {paths} to be quarantined (see the worker's log)"
+    return text
 
 
 def _salvage(row: SegmentRow, health: Health, here: Storage, context: Context) -> bool:
@@ -222,9 +228,7 @@ def _restore_around_losses(row: SegmentRow, found: Assessment, here: Storage) ->
         if drive != own:
             raise NotYet(CHANGED, after_s=CHANGED_AFTER_S)
     if waiting:
-        raise NotYet(
-            f"{counted(waiting, 'shard')} waiting for a drive", after_s=salvaging.retry_s(row)
-        )
+        raise NotYet(_waiting_text(row, waiting), after_s=salvaging.retry_s(row))
 
 
 def _doubtful(row: SegmentRow) -> dict[int, str]:
