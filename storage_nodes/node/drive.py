@@ -300,7 +300,7 @@ class Drive:
                 self._verify()
                 # The drive can still take shards, so it is not fenced.
                 raise OperationAborted(
-                    f"The file cannot be added to {QUARANTINE}/ on its drive: {error.strerror}."
+                    f"{name.path} cannot be linked into {QUARANTINE}/: {error.strerror}."
                 ) from error
             self._verify()  # a drive that has left has no files either
             return is_there

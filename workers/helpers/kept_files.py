@@ -1,6 +1,7 @@
 """Protects the files that a recovery kept in place from repairs and moves."""
 
 import logging
+from collections.abc import Collection
 
 from objstore_core.base.errors import StoreError
 from storage_nodes.formats.shard_name import ShardName
@@ -31,7 +32,11 @@ def release_name(row: SegmentRow, index: int, drive: int, here: Storage) -> bool
     return True
 
 
-def describe(row: SegmentRow) -> str:
-    """The kept files of the segment's present layout. Empty if it has none."""
-    kept = KeptShard.objects.filter(segment_id=row.id, epoch=row.epoch).order_by("drive", "index")
-    return " or ".join(map(str, kept))
+def describe(row: SegmentRow, indexes: Collection[int], here: Storage) -> str:
+    """The kept files that are in the way of these shards. Empty if there are none."""
+    usable = {drive.id for drive in here.writable()}
+    usable -= {drive for at, drive in enumerate(row.drives) if at not in indexes}
+    kept = KeptShard.objects.filter(
+        segment_id=row.id, epoch=row.epoch, index__in=indexes, drive__in=usable
+    )
+    return " or ".join(map(str, kept.order_by("drive", "index")))

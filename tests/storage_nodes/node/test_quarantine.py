@@ -61,7 +61,7 @@ def test_a_reason_is_no_path(made, reason):
 def test_a_file_in_place_of_the_directory_does_not_fence_the_drive(made):
     (made.path / "quarantine").touch()
 
-    with pytest.raises(OperationAborted, match="quarantine/ on its drive: Not a directory"):
+    with pytest.raises(OperationAborted, match="into quarantine/: Not a directory"):
         made.drive.quarantine(NAME, "why")
 
     assert not made.drive.fence.is_up

@@ -89,6 +89,15 @@ def test_a_repair_waits_if_that_drive_is_the_only_one(drives, pack):
     assert drives.everything[1].shards[name] == content
 
 
+def test_a_waiting_repair_does_not_name_a_file_that_is_not_in_its_way(drives, pack):
+    drives.hide(4)
+    keep(drives, pack, 1)
+    drives.lose(2)
+
+    with pytest.raises(NotYet, match=r"1 shard waiting for a drive$"):
+        perform(repair, pack.id)
+
+
 @pytest.mark.parametrize("can_quarantine", [True, False])
 def test_a_move_needs_the_file_in_quarantine(drives, pack, can_quarantine):
     name, content = keep(drives, pack, 4)

@@ -161,12 +161,13 @@ def _restore_broken(
         silent = f"{counted(len(health.unknown), 'shard')} unreachable"
         raise NotYet(silent, after_s=AGAIN_AFTER_S)
     if len(targets) < total:
-        raise NotYet(_waiting_text(row, total - len(targets)), after_s=AGAIN_AFTER_S)
+        waiting = health.broken.keys() - targets.keys()
+        raise NotYet(_waiting_text(row, waiting, here), after_s=AGAIN_AFTER_S)
 
 
-def _waiting_text(row: SegmentRow, count: int) -> str:
-    text = f"{counted(count, 'shard')} waiting for a drive"
-    if paths := kept_files.describe(row):
+def _waiting_text(row: SegmentRow, indexes: Collection[int], here: Storage) -> str:
+    text = f"{counted(len(indexes), 'shard')} waiting for a drive"
+    if paths := kept_files.describe(row, indexes, here):
         text += f", or for {paths} to be quarantined (see the worker's log)"
     return text
 
@@ -208,10 +209,10 @@ def _restore_around_losses(row: SegmentRow, found: Assessment, here: Storage) ->
             f"{NotEnoughShards.says} See `objstore durability lost`.",
             after_s=salvaging.retry_s(row),
         )
-    waiting = 0
+    waiting: list[int] = []
     for index, own in enumerate(row.drives):
         if index in files.away and not here.is_lost(own):
-            waiting += 1
+            waiting.append(index)
             continue
         image, is_better = salvaging.best_file(row, index, found, here)
         if not is_better or len(row.drives) == 1:
@@ -221,14 +222,14 @@ def _restore_around_losses(row: SegmentRow, found: Assessment, here: Storage) ->
         drive = own if stays else _targets(row, [index], here).get(index)
         may_replace = losses.may_replace_files(row.id, found, config().jobs.trash_s)
         if drive is None or (index in files.bad_sectors and not may_replace):
-            waiting += 1
+            waiting.append(index)
             continue
         salvaging.publish(found, index, image, here.stores[drive])
         _settle(row, index, drive)
         if drive != own:
             raise NotYet(CHANGED, after_s=CHANGED_AFTER_S)
     if waiting:
-        raise NotYet(_waiting_text(row, waiting), after_s=salvaging.retry_s(row))
+        raise NotYet(_waiting_text(row, waiting, here), after_s=salvaging.retry_s(row))
 
 
 def _doubtful(row: SegmentRow) -> dict[int, str]:

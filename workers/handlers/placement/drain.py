@@ -1,7 +1,7 @@
 """Empties a drive: first its shards, then its journal files."""
 
 from collections.abc import Iterator
-from dataclasses import replace
+from functools import partial
 from typing import Any
 
 from objects.maintenance import rewrite
@@ -16,7 +16,7 @@ from objstore_core.jobs.catalogue import DRAIN, JOURNAL
 from objstore_core.jobs.enqueue import enqueue
 from objstore_core.jobs.step import NotYet, Step
 from storage_nodes.cluster import default_policy
-from storage_nodes.cluster.balance import Move, Planner
+from storage_nodes.cluster.balance import Planner
 from storage_nodes.cluster.draining import ON_DRIVE
 from storage_nodes.cluster.placement import in_group
 from storage_nodes.formats.shard_name import JournalName
@@ -28,9 +28,8 @@ from storage_nodes.policy import policy
 from storage_nodes.stores.base import ShardStore
 from workers.handlers.journaling.journal import TEND
 from workers.handlers.journaling.journal_copies import Spreader
-from workers.handlers.placement.moves import move_shard
+from workers.handlers.placement.moves import move_shard, plan
 from workers.handlers.segments import compact
-from workers.helpers import kept_files
 from workers.helpers.holding import wait_if_held
 from workers.helpers.storage import Storage, run, storage
 from workers.runtime.context import Context
@@ -66,7 +65,8 @@ def drain(subject: str, cursor: Any, context: Context) -> Iterator[Step]:
         row = layouts.segment(listed.id)
         if row is None or drive not in row.drives:
             continue
-        move = _plan(row, row.drives.index(drive), planner, here)
+        evacuate = partial(Planner.evacuate, row=row, index=row.drives.index(drive), reason="drain")
+        move = plan(row, planner, evacuate, here)
         moved = move is not None and move_shard(row, move, here, context)
         if move is None and row.lost_ranges:
             moved = _narrow(row, leaving, here, context)
@@ -91,16 +91,6 @@ def drain(subject: str, cursor: Any, context: Context) -> Iterator[Step]:
             raise NotYet(f"journal files left: {error}", after_s=RETRY_S) from error
     context.check()
     draining.filter(pk=drive).update(drained_at=clock.now())
-
-
-def _plan(row: SegmentRow, index: int, planner: Planner, here: Storage) -> Move | None:
-    """Passes over drives that cannot quarantine a kept file of the shard's name."""
-    while move := planner.evacuate(row, index, "drain"):
-        if kept_files.release_name(row, index, move.drive, here):
-            return move
-        others = [one for one in planner.writable if one.id != move.drive]
-        planner = replace(planner, writable=others)
-    return None
 
 
 def _narrow(row: SegmentRow, leaving: set[int], here: Storage, context: Context) -> bool:

@@ -5,7 +5,9 @@ compare-and-set. The old file stays readable for the grace period. A crash leave
 """
 
 import logging
+from collections.abc import Callable
 from contextlib import suppress
+from dataclasses import replace
 
 from objstore_core.base.config import config
 from objstore_core.base.errors import (
@@ -13,7 +15,7 @@ from objstore_core.base.errors import (
     StoreError,
 )
 from objstore_core.base.observability import metrics
-from storage_nodes.cluster.balance import Move
+from storage_nodes.cluster.balance import Move, Planner
 from storage_nodes.erasure.coded_layout import CodedLayout
 from storage_nodes.maintenance import layouts, rebuild
 from storage_nodes.maintenance.copies import Copies
@@ -25,6 +27,20 @@ from workers.helpers.storage import Storage, run
 from workers.runtime.context import Context
 
 log = logging.getLogger(__name__)
+
+
+def plan(
+    row: SegmentRow, planner: Planner, choose: Callable[[Planner], Move | None], here: Storage
+) -> Move | None:
+    """The chosen move, among drives that have no kept file in its way or can quarantine it."""
+    while move := choose(planner):
+        if kept_files.release_name(row, move.index, move.drive, here):
+            return move
+        others = [one for one in planner.writable if one.id != move.drive]
+        if len(others) == len(planner.writable):
+            break
+        planner = replace(planner, writable=others)
+    return None
 
 
 def move_shard(row: SegmentRow, move: Move, here: Storage, context: Context) -> bool:

@@ -7,6 +7,7 @@ repaired with too many shards in one place gets a job of its own (`storage_nodes
 from collections.abc import Iterator, Mapping
 from dataclasses import asdict, replace
 from datetime import datetime, timedelta
+from functools import partial
 from typing import Any
 from uuid import UUID
 
@@ -20,7 +21,7 @@ from storage_nodes.cluster import balance, draining
 from storage_nodes.cluster.balance import Load, Planner
 from storage_nodes.maintenance import layouts
 from storage_nodes.maintenance.layouts import AT_REST, SHARD_BYTES, SegmentRow
-from workers.handlers.placement.moves import move_shard
+from workers.handlers.placement.moves import move_shard, plan
 from workers.helpers.storage import Storage, storage
 from workers.runtime.context import Context
 from workers.runtime.pacing import RateLimit
@@ -132,7 +133,7 @@ def _move_shards(
     for _ in range(len(row.drives)):
         if any(drive not in planner.drives or here.is_lost(drive) for drive in row.drives):
             return
-        move = planner.next_move(row)
+        move = plan(row, planner, partial(Planner.next_move, row=row), here)
         if move is None or layouts.known_damage(row):
             return
         now = layouts.segment(row.id)

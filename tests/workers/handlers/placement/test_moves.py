@@ -155,6 +155,23 @@ def test_a_drain_passes_over_a_drive_that_cannot_quarantine_a_kept_file(drives):
     assert KeptShard.objects.exists()
 
 
+def test_a_rebalance_passes_over_it_too(drives):
+    drives.hide(6, 9, 12)
+    [pack] = coded_packs(drives, 1)
+    drives.show(6, 9, 12)
+    row = layouts.segment(pack.id)
+    best = Planner(drives.drives, drives.writable()).next_move(row).drive
+    for index in range(len(row.drives)):
+        place = {"epoch": row.epoch, "index": index, "drive": best}
+        KeptShard.objects.create(id=uuid4(), segment_id=row.id, **place)
+    drives.everything[best].quarantine = AsyncMock(side_effect=OperationAborted())
+
+    perform(rebalance.rebalance, full=True)
+
+    assert best not in layouts.segment(pack.id).drives
+    assert exposure.summary()["tolerance"]["zones"] == 1
+
+
 def test_a_drain_that_leaves_too_few_drives_changes_nothing(drives):
     coded_packs(drives, 1)
 
