@@ -84,7 +84,7 @@ def consolidate(say: Callable[[str], None], *, actor: str) -> Drive:
         say("Checking the database.")
         _remove(others, actor)
     one_drive.mark(home)  # the runner now stops the other nodes
-    _delete_removed(home, kept)
+    _delete_removed(home, kept, say)
     return kept
 
 
@@ -193,7 +193,7 @@ def _remove(others: QuerySet[Drive], actor: str) -> None:
             drives.remove(drive, actor=actor)
 
 
-def _delete_removed(home: Path, kept: Drive) -> None:
+def _delete_removed(home: Path, kept: Drive, say: Callable[[str], None]) -> None:
     """Only drives that were drained: any other may have data that exists nowhere else."""
     in_use = {Path(one.path).resolve() for one in _in_use()}
     by_path: dict[Path, list[Drive]] = defaultdict(list)  # a later drive may reuse a path
@@ -201,21 +201,33 @@ def _delete_removed(home: Path, kept: Drive) -> None:
         by_path[Path(drive.path).resolve()].append(drive)
     for path, former in by_path.items():
         is_unused = path.is_relative_to((home / "drives").resolve()) and path not in in_use
-        if is_unused and path.exists() and _is_drained(path, former):
+        if not (is_unused and path.exists()):
+            continue
+        if identity_at(path) in {one.uuid for one in former if one.drained_at}:
             _move_quarantine(path, [one.pk for one in former], kept)
-            shutil.rmtree(path)
-            if not any(path.parent.iterdir()):
-                path.parent.rmdir()
+            _delete_drive(path)
+        elif any(path.iterdir()):
+            say(f"Kept {path}, because its {IDENTITY} does not name a drained drive.")
+            continue
+        else:
+            path.rmdir()
+        if not any(path.parent.iterdir()):
+            path.parent.rmdir()
     for state in home.glob("nodes/*/"):
         if paths := added_drives.read(state):
             added_drives.replace(state, [one for one in paths if one.resolve() in in_use])
     Node.objects.exclude(pk=kept.node_id).update(state=Node.State.DOWN)
 
 
-def _is_drained(path: Path, former: list[Drive]) -> bool:
-    if not (path / IDENTITY).exists():  # an interrupted deletion may have removed it
-        return all(one.drained_at for one in former)
-    return identity_at(path) in {one.uuid for one in former if one.drained_at}
+def _delete_drive(path: Path) -> None:
+    """The identity goes last, so that the next run can finish an interrupted deletion."""
+    for entry in path.iterdir():
+        if entry.is_dir() and not entry.is_symlink():
+            shutil.rmtree(entry)
+        elif entry.name != IDENTITY:
+            entry.unlink(missing_ok=True)
+    sync_directory(path)
+    shutil.rmtree(path)
 
 
 def _move_quarantine(root: Path, drive_ids: list[int], kept: Drive) -> None:

@@ -308,6 +308,11 @@ def test_a_coded_bucket_gets_its_directories_at_the_next_start_and_changes_no_de
         consolidate(print, actor="test")
 
 
+def write_identity(home, path, uuid):
+    identity = json.loads((one_drive.drive_path(home) / IDENTITY).read_text())
+    (path / IDENTITY).write_text(json.dumps(identity | {"drive": str(uuid)}))
+
+
 def drained_drive_with_unknown_files(home):
     prepare()
     kept, path = Drive.objects.get(), home / "drives/node-2/drive-1"
@@ -317,6 +322,7 @@ def drained_drive_with_unknown_files(home):
     for name in ("quarantine/unknown-segment/linked", "shards/aa/bb/kept", "shards/aa/bb/garbage"):
         (path / name).parent.mkdir(parents=True, exist_ok=True)
         (path / name).write_text(name)
+    write_identity(home, path, drive.uuid)
     for name in ("kept", "deleted-by-the-operator"):
         place = {"epoch": 1, "index": 0, "drive": drive.pk, "path": f"shards/aa/bb/{name}"}
         KeptShard.objects.create(id=new_id(), segment_id=new_id(), reason="replaced-copy", **place)
@@ -352,27 +358,47 @@ def test_consolidation_moves_the_kept_files_of_each_drive_that_had_the_path(sing
 
 def test_consolidation_keeps_an_undrained_drive_at_a_drained_ones_path(single, home):
     earlier, _ = drained_drive_with_unknown_files(home)
-    Drive.objects.create(uuid=new_id(), node=earlier.node, path=earlier.path, state=earlier.state)
+    later = Drive.objects.create(
+        uuid=new_id(), node=earlier.node, path=earlier.path, state=earlier.state
+    )
+    write_identity(home, earlier.path, later.uuid)
 
     consolidate(print, actor="test")
 
     assert (earlier.path / "shards/aa/bb/garbage").exists()
 
 
-@pytest.mark.parametrize("found", ["drained", "older", "unknown"])
-def test_consolidation_deletes_a_directory_only_if_it_names_a_drained_drive(single, home, found):
+@pytest.mark.parametrize("found", ["older", "unknown", "none"])
+def test_consolidation_keeps_a_directory_that_names_no_drained_drive(single, home, found):
     older, _ = drained_drive_with_unknown_files(home)
-    drained = Drive.objects.create(
+    Drive.objects.create(
         uuid=new_id(), node=older.node, path=older.path, state=older.state, drained_at=Now()
     )
-    Drive.objects.filter(pk=older.pk).update(drained_at=None)
-    identity = json.loads((one_drive.drive_path(home) / IDENTITY).read_text())
-    identity["drive"] = str({"drained": drained.uuid, "older": older.uuid}.get(found, new_id()))
-    (older.path / IDENTITY).write_text(json.dumps(identity))
+    if found == "older":
+        Drive.objects.filter(pk=older.pk).update(drained_at=None)
+    elif found == "unknown":
+        write_identity(home, older.path, new_id())
+    else:
+        (older.path / IDENTITY).unlink()
+    said = []
+
+    consolidate(said.append, actor="test")
+
+    assert (older.path / "shards/aa/bb/garbage").exists()
+    assert said == [f"Kept {older.path}, because its {IDENTITY} does not name a drained drive."]
+
+
+def test_consolidation_finishes_an_interrupted_deletion(single, home, monkeypatch):
+    drive, _ = drained_drive_with_unknown_files(home)
+    with monkeypatch.context() as patch:
+        patch.setattr(shutil, "rmtree", Mock(side_effect=InterruptedError))
+        with pytest.raises(InterruptedError):
+            consolidate(print, actor="test")
+    assert (drive.path / IDENTITY).exists()
 
     consolidate(print, actor="test")
 
-    assert (older.path / "shards/aa/bb/garbage").exists() == (found != "drained")
+    assert not drive.path.parent.exists()
 
 
 def test_consolidation_does_not_replace_a_quarantined_file_with_a_kept_one(single, home):
