@@ -76,6 +76,12 @@ def test_both_images_are_pushed_for_both_platforms(publish, registry, other, mov
         assert [one["platform"]["architecture"] for one in images] == ["amd64", "arm64"]
 
 
+def test_a_host_of_one_word_is_a_registry_if_it_has_a_port(publish, capfd):
+    assert publish(then="git tag -d v1.9.0", REGISTRY="registry:5000") == 2
+
+    assert "Only a release is published" in capfd.readouterr().err  # the next check
+
+
 @pytest.mark.parametrize(
     "fault",
     [
