@@ -115,6 +115,7 @@ def test_rot_in_copies_is_found_and_mended_and_no_wrong_byte_is_served(store: Lo
         judge(rot, lambda: rot.hurt(OF_COPIES))
 
 
+@pytest.mark.extended
 def test_with_four_shards_lost_nothing_is_wrong_or_removed_and_one_back_is_enough(
     store: LocalStore,
 ) -> None:

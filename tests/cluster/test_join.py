@@ -19,6 +19,7 @@ SETTINGS = {**SMALL, "OBJSTORE_NODES_DESCRIPTORS": "false"}
 
 
 @pytest.mark.timeout(900)
+@pytest.mark.extended
 def test_a_second_host_joins_over_tls_and_helps_to_rebuild(tmp_path):
     # The embedded servers have fixed ports, so each run takes an address of its own.
     address = f"127.77.{secrets.randbelow(250)}.{1 + secrets.randbelow(250)}"

@@ -102,7 +102,8 @@ def drain(operator, *, restart):
         assert sum((one / "journal" / name).exists() for one in operator.folders.values()) >= 4
 
 
-@pytest.mark.parametrize("descriptors", [pytest.param("true", marks=pytest.mark.extended), "false"])
+@pytest.mark.extended
+@pytest.mark.parametrize("descriptors", ["true", "false"])
 def test_data_and_its_tolerance_survive_maintenance(descriptors):
     with running_store(SMALL | {"OBJSTORE_NODES_DESCRIPTORS": descriptors}) as store:
         operator = Operator(store)

@@ -60,6 +60,7 @@ def _pids(store: LocalStore, role: str) -> list[int]:
     return [pid for pid, found in processes.of_home(store.home).items() if found == role]
 
 
+@pytest.mark.extended
 def test_the_run_after_a_killed_runner_carries_on(store: LocalStore) -> None:
     _put(store, "runner")
 

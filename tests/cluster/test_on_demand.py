@@ -86,6 +86,7 @@ def test_a_write_starts_the_workers_that_journal_and_encode_it(store):
         wait_for(lambda: holds(done), "the jobs", tail=store.log_tail)
 
 
+@pytest.mark.extended
 def test_everything_runs_from_the_start_without_an_idle_time():
     with running_store(SMALL | {"OBJSTORE_IDLE_S": "0"}) as store:
         for title in ("objstore console", "objstore metrics", "storage@", "external@", "journal@"):

@@ -61,6 +61,7 @@ def test_a_move_keeps_each_version_as_readable_as_it_was(east, west):
     assert found == [b"data", "InvalidObjectState", b"data"]
 
 
+@pytest.mark.extended
 def test_a_copy_has_the_noncurrent_dates_and_access_times_of_its_home(east, west):
     bucket = protected(west, east)
     first = put(west, bucket, "k")

@@ -17,6 +17,7 @@ buckets:
 """
 
 
+@pytest.mark.extended
 def test_each_cell_applies_its_part_of_one_file_and_names_the_rest(east, west, tmp_path):
     def skipped(cell, *flags):
         done = cell.store.command("apply", str(tmp_path / "store.yaml"), "--json", *flags)

@@ -132,6 +132,7 @@ def test_a_cell_that_is_cut_off_serves_its_buckets_and_is_named_by_a_revocation(
     assert headers_of(east.s3.get_object(Bucket=bucket, Key="k"))["x-objstore-served-by"] == "west"
 
 
+@pytest.mark.extended
 def test_a_former_directory_steps_down_and_hands_in_its_last_changes(east, west):
     contested = f"contested-{secrets.token_hex(4)}"
     deleted, disabled = new_key(east), new_key(east)

@@ -152,6 +152,7 @@ def test_a_move_under_writes_loses_none_and_brings_no_deleted_object_back(east, 
     )
 
 
+@pytest.mark.extended
 def test_a_move_that_cannot_finish_says_why_and_can_be_cancelled(east, west):
     bucket, kms_key = east.bucket(), f"only-east-{os.urandom(4).hex()}"
     east.rest("POST", "kms-keys", json={"name": kms_key})
