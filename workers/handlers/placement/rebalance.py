@@ -133,13 +133,14 @@ def _move_shards(
     for _ in range(len(row.drives)):
         if any(drive not in planner.drives or here.is_lost(drive) for drive in row.drives):
             return
-        move = plan(row, planner, partial(Planner.next_move, row=row), here)
-        if move is None or layouts.known_damage(row):
+        if planner.next_move(row) is None or layouts.known_damage(row):
             return
         now = layouts.segment(row.id)
         if now is None or now.state == "dead":
             return
-        if not now.is_where(row) or not move_shard(row, move, here, context):
+        choose = partial(Planner.next_move, row=row)
+        move = plan(row, planner, choose, here) if now.is_where(row) else None
+        if move is None or not move_shard(row, move, here, context):
             yield False
             return
         planner.moved(row, move)

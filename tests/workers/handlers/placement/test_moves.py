@@ -172,6 +172,21 @@ def test_a_rebalance_passes_over_it_too(drives):
     assert exposure.summary()["tolerance"]["zones"] == 1
 
 
+def test_a_rebalance_that_every_target_refuses_is_repeated(drives):
+    drives.hide(6, 9, 12)
+    [pack] = coded_packs(drives, 1)
+    drives.show(6, 9, 12)
+    for drive in (6, 9, 12):
+        drives.everything[drive].quarantine = AsyncMock(side_effect=OperationAborted())
+        for index in range(9):
+            place = {"epoch": layouts.segment(pack.id).epoch, "index": index, "drive": drive}
+            KeptShard.objects.create(id=uuid4(), segment_id=pack.id, **place)
+
+    perform(rebalance.rebalance, full=True)
+
+    assert Job.objects.filter(family="rebalance", subject="retry").exists()
+
+
 def test_a_drain_that_leaves_too_few_drives_changes_nothing(drives):
     coded_packs(drives, 1)
 
