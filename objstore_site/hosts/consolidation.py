@@ -10,7 +10,7 @@ import os
 import shutil
 from collections import defaultdict
 from collections.abc import Callable
-from contextlib import closing
+from contextlib import closing, suppress
 from pathlib import Path
 
 from django.db import transaction
@@ -44,6 +44,7 @@ from storage_nodes.policy import DEFAULT_GROUP
 _POLICY = "rep-1"
 _PASSES = 3
 _AGAIN = "Run the command again"
+_NOT_USED = "The store does not use it, so delete it if you do not need its files."
 _CHOSEN = """
 SELECT what || ' ' || name FROM (
     SELECT 'bucket' AS what, name, storage_policy FROM bucket WHERE follows_default IS NOT TRUE
@@ -207,10 +208,10 @@ def _delete_removed(home: Path, kept: Drive, say: Callable[[str], None]) -> None
             _move_quarantine(path, [one.pk for one in former], kept)
             _delete_drive(path)
         elif any(path.iterdir()):
-            say(f"Kept {path}, because its {IDENTITY} does not name a drained drive.")
-            continue
-        else:
-            path.rmdir()
+            say(f"Kept {path}, because its {IDENTITY} names no drained drive. {_NOT_USED}")
+        elif all(one.drained_at for one in former):
+            with suppress(OSError):  # it may be a mount point
+                path.rmdir()
         if not any(path.parent.iterdir()):
             path.parent.rmdir()
     for state in home.glob("nodes/*/"):

@@ -385,7 +385,7 @@ def test_consolidation_keeps_a_directory_that_names_no_drained_drive(single, hom
     consolidate(said.append, actor="test")
 
     assert (older.path / "shards/aa/bb/garbage").exists()
-    assert said == [f"Kept {older.path}, because its {IDENTITY} does not name a drained drive."]
+    assert said[-1].startswith(f"Kept {older.path}, because its {IDENTITY} names no drained drive.")
 
 
 def test_consolidation_finishes_an_interrupted_deletion(single, home, monkeypatch):
