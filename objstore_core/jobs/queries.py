@@ -16,6 +16,7 @@ from objstore_core.jobs.models import Job, JobDone
 _COLUMNS = [field.column for field in Job._meta.concrete_fields if hasattr(JobDone, field.name)]
 _LIST = ", ".join(f'"{column}"' for column in _COLUMNS)
 
+# The setting passes the trigger `outdated_claim`, which keeps some jobs from older releases.
 CLAIM = """
 UPDATE job SET
     state = 'leased', token = nextval('job_token_seq'), attempts = attempts + 1,
@@ -24,6 +25,7 @@ WHERE id = %(id)s
   AND ((state = 'ready' AND run_at <= statement_timestamp())
     OR (state = 'leased' AND lease_until < clock_timestamp()))
   AND NOT EXISTS (SELECT FROM paused_job_types() p WHERE p.name = job.family)
+  AND set_config('objstore.protects_kept_files', 'on', true) = 'on'
 RETURNING subject, cursor, detail, token, attempts,
     (SELECT f.steps_per_s FROM job_family f WHERE f.name = job.family)
 """

@@ -5514,6 +5514,24 @@ ALTER TABLE "drive" ADD COLUMN "last_mark" jsonb NULL;
 CREATE TABLE "kept_shard" ("id" uuid NOT NULL PRIMARY KEY, "segment_id" uuid NOT NULL, "epoch" integer NOT NULL, "index" integer NOT NULL, "drive" integer NOT NULL, "path" text NOT NULL, "reason" text NOT NULL);
 CREATE INDEX "kept_shard_segment_id_be690b40" ON "kept_shard" ("segment_id");
 
+-- migration storage_nodes.0028_kept_shard_claims
+CREATE FUNCTION defer_outdated_claim() RETURNS trigger LANGUAGE plpgsql AS $$
+BEGIN
+    IF NOT EXISTS (SELECT FROM kept_shard
+                    WHERE NEW.family <> 'repair' OR segment_id::text = NEW.subject) THEN
+        RETURN NEW;
+    END IF;
+    UPDATE job SET run_at = statement_timestamp() + interval '5 s', sent_at = NULL, changed = now(),
+           last_error = 'A recovery kept files in place, so this job needs a worker of 0.6.0 or later.'
+     WHERE id = OLD.id;
+    RETURN NULL;
+END
+$$;
+CREATE TRIGGER outdated_claim BEFORE UPDATE OF token ON job FOR EACH ROW
+    WHEN (NEW.token <> OLD.token AND NEW.family IN ('repair', 'scrub', 'drain', 'rebalance')
+          AND current_setting('objstore.protects_kept_files', true) IS DISTINCT FROM 'on')
+    EXECUTE FUNCTION defer_outdated_claim();
+
 -- migration tenants.0009_key_names
 ALTER TABLE "access_key" ADD COLUMN "name" text DEFAULT '' NOT NULL;
 CREATE TABLE "access_key_use" ("key_id" text NOT NULL PRIMARY KEY, "at" timestamp with time zone NOT NULL);

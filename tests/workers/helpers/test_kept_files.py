@@ -6,6 +6,11 @@ from uuid import uuid4
 import pytest
 
 from objstore_core.base.errors import NodeUnreachable
+from objstore_core.django_helpers import statements
+from objstore_core.jobs.catalogue import FAMILIES
+from objstore_core.jobs.enqueue import enqueue
+from objstore_core.jobs.lease import Lease
+from objstore_core.jobs.models import Job
 from objstore_core.jobs.step import NotYet
 from storage_nodes.cluster.balance import Move
 from storage_nodes.formats.shard_name import ShardName
@@ -19,6 +24,16 @@ from workers.handlers.placement.moves import move_shard
 pytestmark = pytest.mark.usefixtures("journaled")
 
 RECORD = b"a record that the journal lacks"
+CLAIM_UP_TO_0_5_0 = """
+UPDATE job SET
+    state = 'leased', token = nextval('job_token_seq'), attempts = attempts + 1,
+    lease_until = clock_timestamp() + make_interval(secs => 60), changed = now()
+WHERE id = %(id)s
+  AND ((state = 'ready' AND run_at <= statement_timestamp())
+    OR (state = 'leased' AND lease_until < clock_timestamp()))
+  AND NOT EXISTS (SELECT FROM job_family f WHERE f.name = job.family AND f.paused)
+RETURNING token
+"""
 
 
 @pytest.fixture
@@ -109,3 +124,30 @@ def test_a_move_needs_the_file_in_quarantine(drives, pack, can_quarantine):
     assert moved == can_quarantine
     store = drives.everything[4]
     assert (dict(store.quarantined) if moved else store.shards)[name] == content
+
+
+def queued(family, subject):
+    enqueue(FAMILIES[family], subject)
+    return Job.objects.get(family=family, subject=subject)
+
+
+@pytest.mark.parametrize("family", ["repair", "scrub", "drain", "rebalance"])
+def test_an_earlier_release_leaves_jobs_that_replace_files_to_this_one(drives, pack, family):
+    keep(drives, pack, 1)
+    job = queued(family, str(pack.id))
+    Job.objects.update(sent_at=job.run_at)
+
+    assert not statements.rows(CLAIM_UP_TO_0_5_0, id=job.id)
+
+    job.refresh_from_db()
+    assert (job.state, job.attempts, job.sent_at) == ("ready", 0, None)
+    assert "0.6.0 or later" in job.last_error
+    Job.objects.update(run_at=job.changed)
+    assert Lease.claim(job.id)
+
+
+def test_an_earlier_release_runs_the_other_jobs(drives, pack):
+    assert statements.rows(CLAIM_UP_TO_0_5_0, id=queued("scrub", "").id)
+    keep(drives, pack, 1)
+    assert statements.rows(CLAIM_UP_TO_0_5_0, id=queued("repair", str(uuid4())).id)
+    assert statements.rows(CLAIM_UP_TO_0_5_0, id=queued("collect", "").id)
