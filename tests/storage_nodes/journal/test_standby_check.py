@@ -60,6 +60,17 @@ def connect(server):
     return psycopg.connect(server.url(), autocommit=True)
 
 
+def stop_after_replay(primary, server):
+    """Otherwise, its next start could replay a whole page over the damage."""
+    with connect(primary) as writer, connect(server) as reader:
+        writer.execute("CHECKPOINT")
+        position = writer.execute("SELECT pg_current_wal_flush_lsn()::text").fetchone()
+        has_replayed = "SELECT WHERE pg_last_wal_replay_lsn() >= %s::pg_lsn"
+        wait_for(lambda: reader.execute(has_replayed, position).rowcount, "the replay")
+        reader.execute("CHECKPOINT")
+    server.stop()
+
+
 def check(primary, server, pace=lambda: None):
     with connect(primary) as connection:
         standby.check(connection, partial(connect, server), None, pace)
@@ -91,8 +102,7 @@ def test_damage_is_found(servers, relation, fault, monkeypatch):
     primary, server = servers
     with connect(primary) as connection:
         [(path,)] = connection.execute("SELECT pg_relation_filepath(%s)", [relation])
-        connection.execute("CHECKPOINT")
-    server.stop()
+    stop_after_replay(primary, server)
     intact = (file := server.data / path).read_bytes()
     file.write_bytes(FAULTS[fault](intact, None))
     try:
