@@ -23,6 +23,18 @@ from storage_nodes.journal import registry, triggers
 
 # Any number: whoever installs is alone in doing so.
 _LOCK = 0x0B7EC7
+# Releases up to 0.5.0 would install their own functions over these. Their start calls this function
+# first, and their migration fails at replacing it, because they have another return type.
+_REFUSE_OLDER_RELEASES = f"""
+DROP FUNCTION IF EXISTS functions_version();
+CREATE FUNCTION functions_version() RETURNS void LANGUAGE plpgsql AS $$
+BEGIN
+    RAISE feature_not_supported USING MESSAGE = 'The database belongs to objstore {VERSION}.'
+        || ' Install that release, or restore a backup from before the upgrade.';
+END
+$$;
+COMMENT ON FUNCTION functions_version IS '{VERSION}'
+"""
 
 
 def install() -> None:
@@ -36,10 +48,10 @@ def install() -> None:
         with connection.wrap_database_errors:
             triggers.install(connection.connection)
         cursor.execute(
-            "CREATE OR REPLACE FUNCTION functions_version() RETURNS text LANGUAGE sql IMMUTABLE"
+            "CREATE OR REPLACE FUNCTION functions_digest() RETURNS text LANGUAGE sql IMMUTABLE"
             f" AS $$ SELECT '{_version()}' $$"
         )
-        cursor.execute(f"COMMENT ON FUNCTION functions_version IS '{VERSION}'")
+        cursor.execute(_REFUSE_OLDER_RELEASES)
 
 
 def be_alone(cursor: CursorWrapper) -> None:
@@ -51,7 +63,7 @@ def are_installed() -> bool:
     """Whether the database has the functions of this very version."""
     try:
         with transaction.atomic(), connection.cursor() as cursor:
-            cursor.execute("SELECT functions_version()")
+            cursor.execute("SELECT functions_digest()")
             return bool(cursor.fetchone() == (_version(),))
     except ProgrammingError:
         return False
@@ -59,8 +71,8 @@ def are_installed() -> bool:
 
 def are_installed_in(other: Connection) -> bool:
     """The same for a database that is not the configured one."""
-    [(is_known,)] = other.execute("SELECT to_regproc('functions_version') IS NOT NULL")
-    return is_known and other.execute("SELECT functions_version()").fetchone() == (_version(),)
+    [(is_known,)] = other.execute("SELECT to_regproc('functions_digest') IS NOT NULL")
+    return is_known and other.execute("SELECT functions_digest()").fetchone() == (_version(),)
 
 
 def _files() -> list[Path]:

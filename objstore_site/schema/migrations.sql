@@ -5528,7 +5528,9 @@ BEGIN
 END
 $$;
 CREATE TRIGGER outdated_claim BEFORE UPDATE OF token ON job FOR EACH ROW
-    WHEN (NEW.token <> OLD.token AND NEW.family IN ('repair', 'scrub', 'drain', 'rebalance')
+    WHEN (NEW.token <> OLD.token
+          AND (NEW.family IN ('repair', 'scrub', 'drain', 'rebalance')
+               OR NEW.family = 'journal' AND NEW.subject = 'snapshot')
           AND current_setting('objstore.protects_kept_files', true) IS DISTINCT FROM 'on')
     EXECUTE FUNCTION defer_outdated_claim();
 

@@ -1,4 +1,7 @@
-"""Workers up to 0.5.0 do not know `kept_shard`, so they get no job that could replace its files."""
+"""Workers up to 0.5.0 do not know `kept_shard`, so they get no job that could replace its files.
+
+Neither do they take a snapshot of the journal, which would lack its rows.
+"""
 
 from django.db import migrations
 
@@ -17,7 +20,9 @@ BEGIN
 END
 $$;
 CREATE TRIGGER outdated_claim BEFORE UPDATE OF token ON job FOR EACH ROW
-    WHEN (NEW.token <> OLD.token AND NEW.family IN ('repair', 'scrub', 'drain', 'rebalance')
+    WHEN (NEW.token <> OLD.token
+          AND (NEW.family IN ('repair', 'scrub', 'drain', 'rebalance')
+               OR NEW.family = 'journal' AND NEW.subject = 'snapshot')
           AND current_setting('objstore.protects_kept_files', true) IS DISTINCT FROM 'on')
     EXECUTE FUNCTION defer_outdated_claim();
 """

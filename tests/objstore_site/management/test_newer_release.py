@@ -2,6 +2,7 @@
 
 import pytest
 from django.core.management.base import CommandError
+from django.db import NotSupportedError, ProgrammingError
 
 from objstore_core.base.errors import ConfigurationError
 from objstore_core.django_helpers import statements
@@ -26,3 +27,16 @@ def test_a_start_and_a_migration_are_refused(sign):
         migrating.migrate()
     with pytest.raises((CommandError, ConfigurationError), match="newer release"):
         run("migrate")
+
+
+def test_the_start_of_a_release_up_to_0_5_0_is_refused():
+    with pytest.raises(NotSupportedError, match="Install that release"):
+        statements.one("SELECT functions_version()")
+
+
+def test_a_release_up_to_0_5_0_cannot_install_its_functions():
+    with pytest.raises(ProgrammingError, match="cannot change return type"):
+        statements.changed(
+            "CREATE OR REPLACE FUNCTION functions_version() RETURNS text LANGUAGE sql IMMUTABLE"
+            " AS $$ SELECT 'a digest' $$"
+        )

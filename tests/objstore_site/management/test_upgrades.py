@@ -154,7 +154,7 @@ def test_an_upgrade_that_gets_in_the_way_of_a_writer_is_tried_again(
 def test_functions_of_another_version_are_noticed_and_replaced() -> None:
     assert functions.are_installed()
     with functions.connection.cursor() as cursor:
-        cursor.execute("DROP FUNCTION functions_version()")
+        cursor.execute("DROP FUNCTION functions_digest()")
     assert not functions.are_installed()
 
     functions.install()

@@ -131,10 +131,10 @@ def queued(family, subject):
     return Job.objects.get(family=family, subject=subject)
 
 
-@pytest.mark.parametrize("family", ["repair", "scrub", "drain", "rebalance"])
-def test_an_earlier_release_leaves_jobs_that_replace_files_to_this_one(drives, pack, family):
+@pytest.mark.parametrize("family", ["repair", "scrub", "drain", "rebalance", "journal"])
+def test_an_earlier_release_leaves_jobs_that_endanger_the_file_to_this_one(drives, pack, family):
     keep(drives, pack, 1)
-    job = queued(family, str(pack.id))
+    job = queued(family, "snapshot" if family == "journal" else str(pack.id))
     Job.objects.update(sent_at=job.run_at)
 
     assert not statements.rows(CLAIM_UP_TO_0_5_0, id=job.id)
@@ -151,3 +151,4 @@ def test_an_earlier_release_runs_the_other_jobs(drives, pack):
     keep(drives, pack, 1)
     assert statements.rows(CLAIM_UP_TO_0_5_0, id=queued("repair", str(uuid4())).id)
     assert statements.rows(CLAIM_UP_TO_0_5_0, id=queued("collect", "").id)
+    assert statements.rows(CLAIM_UP_TO_0_5_0, id=queued("journal", "").id)
