@@ -20,6 +20,7 @@ from msgspec.structs import replace
 from objstore_core.base import clock, notices
 from objstore_core.base.errors import InvalidRequest
 from objstore_core.base.observability import metrics
+from objstore_core.base.version import VERSION
 from objstore_site.embedded import startup_progress
 from objstore_site.embedded.servers import max_connections
 from objstore_site.failover import (
@@ -125,6 +126,7 @@ class Agent:
         return Report(
             profile=self.profile,
             roster=self.roster,
+            release=VERSION,
             is_primary=state.is_primary,
             is_streaming=state.is_streaming,
             has_quorum=self._keys is not None,

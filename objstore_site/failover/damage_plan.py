@@ -6,7 +6,7 @@ from collections.abc import Mapping
 from dataclasses import dataclass
 from enum import Enum, auto
 
-from objstore_site.failover.reports import Report
+from objstore_site.failover.reports import Report, outdated_hosts
 
 # How long a standby gets to take over, while nothing else is in the way.
 SWITCH_WITHIN_S = 300.0
@@ -53,6 +53,9 @@ def decide(
         return ask(f"The repair waits for these hosts: {', '.join(absent)}.")
     if untried and is_patient:
         return Repair(Action.AWAIT_STANDBY, "The cluster switches once a standby has caught up.")
+    if outdated := outdated_hosts(reports):
+        advice = f"The rebuild waits until these hosts are upgraded: {', '.join(outdated)}."
+        return Repair(Action.ASK_OPERATOR, advice)
     if has_rebuild_failed:
         return ask("The automatic rebuild did not succeed; logs/reconcile.log there says why.")
     return Repair(Action.REBUILD, "The cluster rebuilds it from the journal.")

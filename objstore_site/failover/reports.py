@@ -52,6 +52,8 @@ class Report(msgspec.Struct, frozen=True, kw_only=True):
 
     profile: Profile
     roster: Roster
+    # Empty up to 0.5.0.
+    release: str = ""
     is_primary: bool = False
     is_streaming: bool = False
     has_quorum: bool = False
@@ -122,6 +124,11 @@ class View(msgspec.Struct, frozen=True, kw_only=True):
     holds_patroni: bool = False
     # Whether this host's start command lists this host, and no other.
     lists_only_itself: bool = False
+
+
+def outdated_hosts(reports: Mapping[str, Report]) -> list[str]:
+    """The hosts that could not start again on this release's database. A recovery restarts all."""
+    return sorted(name for name, report in reports.items() if not report.release)
 
 
 def health_of(reports: Mapping[str, Report]) -> dict[str, Health]:

@@ -15,7 +15,7 @@ from objstore_core.django_helpers import statements
 from objstore_site.failover import damage_mark
 from objstore_site.failover.client import primary_of
 from objstore_site.failover.merge_trigger import Attempt, rebuild_subject
-from objstore_site.failover.reports import read_view
+from objstore_site.failover.reports import outdated_hosts, read_view
 from objstore_site.failover.site import Site
 from objstore_site.recovery import gate, lost_database
 from objstore_site.recovery.cluster import FromOwnCopy, flush_journal, salvaging
@@ -89,6 +89,8 @@ def _obstacle(survey: Survey) -> str:
         return f"A recovery has begun on {roster.recovering}."
     if any(one.is_failover_paused for one in survey.reports.values()):
         return "Failover is paused for maintenance."
+    if outdated := outdated_hosts(survey.reports):
+        return f"These hosts are not upgraded yet: {', '.join(outdated)}."
     try:
         upgrades.require_on_all_hosts(CONFLICT, "would serve a bucket that has a conflict")
     except StoreError as error:

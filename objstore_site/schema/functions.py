@@ -35,6 +35,11 @@ END
 $$;
 COMMENT ON FUNCTION functions_version IS '{VERSION}'
 """
+# If someone has dropped that function, an older release may have installed its own since.
+_DIGEST = """
+SELECT functions_digest() FROM pg_proc
+ WHERE oid = to_regproc('functions_version') AND prorettype = 'void'::regtype
+"""
 
 
 def install() -> None:
@@ -63,7 +68,7 @@ def are_installed() -> bool:
     """Whether the database has the functions of this very version."""
     try:
         with transaction.atomic(), connection.cursor() as cursor:
-            cursor.execute("SELECT functions_digest()")
+            cursor.execute(_DIGEST)
             return bool(cursor.fetchone() == (_version(),))
     except ProgrammingError:
         return False
@@ -72,7 +77,7 @@ def are_installed() -> bool:
 def are_installed_in(other: Connection) -> bool:
     """The same for a database that is not the configured one."""
     [(is_known,)] = other.execute("SELECT to_regproc('functions_digest') IS NOT NULL")
-    return is_known and other.execute("SELECT functions_digest()").fetchone() == (_version(),)
+    return is_known and other.execute(_DIGEST).fetchone() == (_version(),)
 
 
 def _files() -> list[Path]:

@@ -23,6 +23,7 @@ def cluster(
         host.name: Report(
             profile=host.profile,
             roster=roster,
+            release="0.6.0",
             standbys=standbys,
             damage="A page is lost." if host.name in damaged else "",
             **state,
@@ -58,6 +59,16 @@ def test_the_least_repair_is_chosen(state, waited_s, has_failed, action, success
 
     assert (repair.action, repair.successor) == (action, successor)
     assert ("recover --yes` on a" in repair.advice) == (action is Action.ASK_OPERATOR)
+
+
+def test_a_rebuild_waits_for_a_host_that_it_would_restart_into_an_older_release():
+    reports = cluster(damaged="abc")
+    reports["c"] = replace(reports["c"], release="")
+
+    repair = decide(reports["a"], reports, waited_s=0, has_rebuild_failed=False)
+
+    assert repair.action is Action.ASK_OPERATOR
+    assert repair.advice.endswith("upgraded: c.")
 
 
 @pytest.mark.parametrize(

@@ -40,3 +40,14 @@ def test_a_release_up_to_0_5_0_cannot_install_its_functions():
             "CREATE OR REPLACE FUNCTION functions_version() RETURNS text LANGUAGE sql IMMUTABLE"
             " AS $$ SELECT 'a digest' $$"
         )
+
+
+def test_a_start_undoes_what_such_a_release_installed_after_the_guard_was_dropped():
+    statements.changed(
+        "DROP FUNCTION functions_version, retired_claim;"
+        " CREATE FUNCTION functions_version() RETURNS text LANGUAGE sql AS $$ SELECT 'a digest' $$"
+    )
+
+    migrating.migrate()
+
+    assert statements.one("SELECT retired_claim(0)") == []

@@ -37,6 +37,15 @@ def test_it_waits_for_every_host(survey):
     unattended.lost_database.recover.assert_not_called()
 
 
+def test_it_waits_until_every_host_is_upgraded(survey):
+    survey.reports = {"third": Fake(roster=survey.roster, is_failover_paused=False, release="")}
+
+    unattended.merge(survey, print)
+
+    assert "not upgraded yet: third" in notice(survey)
+    unattended.lost_database.recover.assert_not_called()
+
+
 def test_a_failed_merge_is_not_repeated(survey):
     unattended.lost_database.recover.side_effect = InvalidRequest()
     with pytest.raises(InvalidRequest):
