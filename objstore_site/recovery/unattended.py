@@ -49,6 +49,11 @@ def merge(survey: Survey, say: Callable[[str], None]) -> None:
     subject = _newer_journals()
     if subject == last.subject:
         _post(site, f"The automatic merge did not succeed; see {site.home.logs}/reconcile.log.")
+    elif outdated := outdated_hosts(survey.reports):
+        problem = (
+            f"The automatic merge waits until these hosts are upgraded: {', '.join(outdated)}."
+        )
+        _post(site, problem, "Upgrade them one at a time, without waiting for `/ready`.")
     elif obstacle := _obstacle(survey):
         _post(site, f"The automatic merge is waiting. {obstacle}")
     else:
@@ -89,8 +94,6 @@ def _obstacle(survey: Survey) -> str:
         return f"A recovery has begun on {roster.recovering}."
     if any(one.is_failover_paused for one in survey.reports.values()):
         return "Failover is paused for maintenance."
-    if outdated := outdated_hosts(survey.reports):
-        return f"These hosts are not upgraded yet: {', '.join(outdated)}."
     try:
         upgrades.require_on_all_hosts(CONFLICT, "would serve a bucket that has a conflict")
     except StoreError as error:
@@ -136,6 +139,6 @@ def wait_for_primary(site: Site) -> None:
         wait_until(has_primary, what="a primary", timeout_s=_PRIMARY_WITHIN_S, every_s=1)
 
 
-def _post(site: Site, problem: str) -> None:
-    fix = f"To merge now, run `objstore reconcile --yes` on {site.name}."
+def _post(site: Site, problem: str, fix: str = "") -> None:
+    fix = fix or f"To merge now, run `objstore reconcile --yes` on {site.name}."
     notices.post(site.home.path, notices.RECOVERY, notices.Notice(problem, fix, is_critical=True))

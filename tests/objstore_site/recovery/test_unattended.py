@@ -42,7 +42,7 @@ def test_it_waits_until_every_host_is_upgraded(survey):
 
     unattended.merge(survey, print)
 
-    assert "not upgraded yet: third" in notice(survey)
+    assert "are upgraded: third. Upgrade them" in notice(survey)
     unattended.lost_database.recover.assert_not_called()
 
 
