@@ -22,13 +22,14 @@ def test_an_added_drive_is_waited_for_taken_back_and_outlives_the_home():
     assert in_mount_namespace("tests.support.surviving_drive") == "survived"
 
 
+@pytest.mark.extended
 @pytest.mark.parametrize(
     "arguments",
     [
         "16",
-        pytest.param("1 2 killed no_database", marks=pytest.mark.extended),
-        pytest.param("1 4 copied_drives_first replaced:2", marks=pytest.mark.extended),
-        pytest.param("1 4 failing:0 hanging:3", marks=pytest.mark.extended),
+        "1 2 killed no_database",
+        "1 4 copied_drives_first replaced:2",
+        "1 4 failing:0 hanging:3",
     ],
 )
 def test_the_start_command_is_enough(arguments):

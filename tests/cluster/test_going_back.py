@@ -127,6 +127,7 @@ def test_an_old_copy_of_the_database_serves_and_collects_nothing_until_it_is_rec
         wait_for(lambda: ask(store, "SELECT may_collect()") == [True], "the end of the hold")
 
 
+@pytest.mark.extended
 def test_a_restore_keeps_revocations_and_locks_and_without_a_time_loses_nothing():
     with running_store(SMALL) as store:
         s3 = patient_client(store)

@@ -252,6 +252,7 @@ def note_home(objstore_server):
 """
 
 
+@pytest.mark.extended
 def test_the_manuals_pytest_example_gets_a_store_and_leaves_nothing(installed, tmp_path):
     section = (REPOSITORY / "docs/clients.md").read_text().partition("with pytest")[2]
     (tmp_path / "test_app.py").write_text(section.split("```")[1].removeprefix("python"))

@@ -30,6 +30,7 @@ def cluster():
         yield cluster
 
 
+@pytest.mark.extended
 def test_a_wiped_host_takes_its_old_place(cluster):
     first, second = cluster.hosts
     cluster.client(first).put_object(Bucket="kept", Key="key", Body=b"kept")

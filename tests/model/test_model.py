@@ -64,6 +64,7 @@ def test_a_store_that_is_wrong_is_noticed(store: LocalStore, wrong: Callable[[Ra
             walk.example(number, steps=25)
 
 
+@pytest.mark.extended
 def test_the_same_seed_takes_the_same_steps(store: LocalStore) -> None:
     taken = []
     for _ in range(2):

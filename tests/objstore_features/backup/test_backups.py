@@ -195,7 +195,7 @@ def go_back(server, place, *, as_standby=False):
     return abandoned
 
 
-@pytest.mark.parametrize("as_standby", [False, True])
+@pytest.mark.parametrize("as_standby", [False, pytest.param(True, marks=pytest.mark.extended)])
 def test_a_database_that_went_back_begins_a_new_chain(server, place, as_standby):
     abandoned = go_back(server, place, as_standby=as_standby)
     write_wal(50_000)  # the server's position is then beyond the archive's
@@ -212,6 +212,7 @@ def test_a_database_that_went_back_begins_a_new_chain(server, place, as_standby)
     assert notes_at(abandoned) == ["shared", "abandoned"]
 
 
+@pytest.mark.extended
 def test_a_chain_that_an_earlier_release_mixed_fails_its_test_and_is_replaced(server, place):
     go_back(server, place)
     BackupState.change(server=continuity.server(), tested=None, tested_branch="")
@@ -227,6 +228,7 @@ def test_a_chain_that_an_earlier_release_mixed_fails_its_test_and_is_replaced(se
     assert notes_at(None) == ["shared", "recovered"]
 
 
+@pytest.mark.extended
 def test_removed_wal_ends_the_chain_although_a_slot_exists(server):
     base_backup.create(go_on)
     state = BackupState.load()
@@ -395,6 +397,7 @@ def test_a_saved_destination_takes_over_and_is_found_without_the_database(server
             assert [one.id for one in catalog.read(found).entries] == [earlier.id]
 
 
+@pytest.mark.extended
 def test_unreadable_wal_ends_the_chain_and_the_next_begins_behind_it(server, place):
     with open_destination() as destination, archiver.primaries.connect() as primary:
         destination.prepare()

@@ -3,6 +3,7 @@
 Chromium logs each violation as an error, which fails the test.
 """
 
+import pytest
 from playwright.sync_api import expect
 
 
@@ -24,6 +25,7 @@ def test_the_admins_lists_forms_and_widgets_work(page):
     expect(page.locator("#id_permissions_from option")).to_have_count(0)
 
 
+@pytest.mark.extended
 def test_the_api_reference_sends_a_request(page):
     open_protected(page, "/api/v1/docs/")
     page.get_by_role("link", name="Buckets", exact=True).click()

@@ -1,10 +1,12 @@
 """The GraphQL explorer."""
 
+import pytest
 from playwright.sync_api import expect
 
 from tests.objstore_api.dashboard.browser.support import assert_accessible
 
 
+@pytest.mark.extended
 def test_the_explorer_runs_queries_and_shows_the_schema(page, rest):
     rest("PUT", "buckets/explored")
     rest("PUT", "buckets/explored/objects/<b>key", data=b"12345")

@@ -39,6 +39,7 @@ def press(page, button, outcome):
     page.wait_for_load_state()
 
 
+@pytest.mark.extended
 def test_a_webhook_is_tested_added_and_removed(page):
     page.goto("/ui/integrations/")
     follow(page, "Add event target", "Webhook")

@@ -14,6 +14,7 @@ from tests.support.slapd import PASSWORD, running_slapd
 pytestmark = pytest.mark.cluster
 
 
+@pytest.mark.extended
 def test_a_person_who_leaves_a_group_loses_its_access_in_every_cell(east, west, tmp_path):
     with running_slapd(tmp_path) as slapd:
         west.rest("POST", "identity-sources", json=slapd.settings | {"name": "corp"})

@@ -47,6 +47,7 @@ def failpoint(cell, text):
         path.write_text("")
 
 
+@pytest.mark.extended
 def test_a_move_keeps_each_version_as_readable_as_it_was(east, west):
     bucket = west.bucket()
     put(west, bucket, "label", StorageClass="GLACIER_IR")

@@ -158,10 +158,8 @@ def test_a_delete_at_the_new_home_survives_its_rebuild(east, west):
     assert keys_of(east, bucket) == ["kept"]
 
 
-@pytest.mark.parametrize(
-    "how",
-    ["start", *(pytest.param(one, marks=pytest.mark.extended) for one in ("rebuild", "together"))],
-)
+@pytest.mark.extended
+@pytest.mark.parametrize("how", ["start", "rebuild", "together"])
 def test_a_returning_cell_never_serves_a_bucket_that_failed_over(east, west, how):
     bucket = protected(west, east)
     version = put(west, bucket, "k", b"before")

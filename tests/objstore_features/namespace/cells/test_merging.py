@@ -104,6 +104,7 @@ def test_locks_and_denials_win_on_either_side_and_conflicts_are_reported(east, w
     assert east.sql("SELECT FROM audit WHERE action = 'namespace.notice' AND subject = %s", bucket)
 
 
+@pytest.mark.extended
 def test_a_version_that_is_deleted_before_it_arrives_stays_deleted_unless_locked(east, west):
     bucket = protected(west, east, ObjectLockEnabledForBucket=True)
     with cut(east, west):

@@ -140,6 +140,7 @@ def test_a_move_gets_more_time_when_its_last_step_is_always_slow(east, west, slo
     assert east.patient.get_object(Bucket=bucket, Key="a")["Body"].read() == b"kept"
 
 
+@pytest.mark.extended
 def test_a_move_under_writes_loses_none_and_brings_no_deleted_object_back(east, west):
     bucket = west.bucket()
     with Writers(bucket, [east, west]) as writers:
