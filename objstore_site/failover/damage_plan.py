@@ -32,9 +32,12 @@ def decide(
     primary: Report, reports: Mapping[str, Report], *, waited_s: float, has_rebuild_failed: bool
 ) -> Repair:
     """`reports` are those of the running hosts. No copy that was found damaged is tried again."""
-    roster = primary.roster
+    roster, outdated = primary.roster, ", ".join(outdated_hosts(reports))
 
     def ask(reason: str) -> Repair:
+        if outdated:
+            advice = f"{reason} A rebuild must wait until these hosts are upgraded: {outdated}."
+            return Repair(Action.ASK_OPERATOR, advice)
         command = f"`objstore cluster recover --yes` on {primary.profile.name}"
         return Repair(Action.ASK_OPERATOR, f"{reason} To rebuild the database now, run {command}.")
 
@@ -53,9 +56,8 @@ def decide(
         return ask(f"The repair waits for these hosts: {', '.join(absent)}.")
     if untried and is_patient:
         return Repair(Action.AWAIT_STANDBY, "The cluster switches once a standby has caught up.")
-    if outdated := outdated_hosts(reports):
-        advice = f"The rebuild waits until these hosts are upgraded: {', '.join(outdated)}."
-        return Repair(Action.ASK_OPERATOR, advice)
+    if outdated:
+        return ask("No standby can take over.")
     if has_rebuild_failed:
         return ask("The automatic rebuild did not succeed; logs/reconcile.log there says why.")
     return Repair(Action.REBUILD, "The cluster rebuilds it from the journal.")

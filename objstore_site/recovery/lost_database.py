@@ -24,7 +24,7 @@ from objstore_site import locks
 from objstore_site.embedded.postgres import EmbeddedPostgres, create_database
 from objstore_site.failover import damage_mark, data_directory, members
 from objstore_site.failover.client import Agents, offers_drives, primary_of
-from objstore_site.failover.reports import Report
+from objstore_site.failover.reports import Report, outdated_hosts
 from objstore_site.failover.roster import Host, Profile, Role, Roster
 from objstore_site.failover.site import Site
 from objstore_site.recovery import gate
@@ -85,13 +85,16 @@ class Survey:
     @property
     def precautions(self) -> str:
         """What to check before the recovery is confirmed."""
+        upgrade = ""
+        if outdated := ", ".join(outdated_hosts(self.reports)):
+            upgrade = f"Upgrade these hosts first, or they stay down until you do: {outdated}. "
         if not self.missing:
-            return "Every host answers. Run this again with --yes."
+            return f"{upgrade}Every host answers. Run this again with --yes."
         missing = ", ".join(f"{host.name} ({host.address})" for host in self.missing)
         if alive := [host.name for host in self.missing if offers_drives(host.profile)]:
             missing += f". A node still runs on {', '.join(alive)}"
         return (
-            f"These hosts do not answer: {missing}. Start `objstore run` on each that has"
+            f"{upgrade}These hosts do not answer: {missing}. Start `objstore run` on each that has"
             " survived, make sure that the others are stopped and not just cut off, and run this"
             " again with --yes. Revocations and locks that only they have will not apply. If they"
             " return with any, requests are refused until the cluster has merged them."

@@ -47,13 +47,13 @@ def merge(survey: Survey, say: Callable[[str], None]) -> None:
     if not holds.refuses_requests() or holds.current().damage:
         return
     subject = _newer_journals()
-    if subject == last.subject:
-        _post(site, f"The automatic merge did not succeed; see {site.home.logs}/reconcile.log.")
-    elif outdated := outdated_hosts(survey.reports):
+    if outdated := outdated_hosts(survey.reports):
         problem = (
             f"The automatic merge waits until these hosts are upgraded: {', '.join(outdated)}."
         )
         _post(site, problem, "Upgrade them one at a time, without waiting for `/ready`.")
+    elif subject == last.subject:
+        _post(site, f"The automatic merge did not succeed; see {site.home.logs}/reconcile.log.")
     elif obstacle := _obstacle(survey):
         _post(site, f"The automatic merge is waiting. {obstacle}")
     else:

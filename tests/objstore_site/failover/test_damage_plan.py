@@ -61,8 +61,10 @@ def test_the_least_repair_is_chosen(state, waited_s, has_failed, action, success
     assert ("recover --yes` on a" in repair.advice) == (action is Action.ASK_OPERATOR)
 
 
-def test_a_rebuild_waits_for_a_host_that_it_would_restart_into_an_older_release():
+@pytest.mark.parametrize("is_paused", [False, True])
+def test_a_rebuild_waits_for_a_host_that_it_would_restart_into_an_older_release(is_paused):
     reports = cluster(damaged="abc")
+    reports["a"] = replace(reports["a"], is_failover_paused=is_paused)
     reports["c"] = replace(reports["c"], release="")
 
     repair = decide(reports["a"], reports, waited_s=0, has_rebuild_failed=False)

@@ -219,3 +219,12 @@ def test_a_copy_that_cannot_start_is_given_up_only_on_request(site, monkeypatch)
 def test_a_silent_host_whose_node_still_runs_is_named(site, monkeypatch):
     monkeypatch.setattr(recovery, "offers_drives", lambda host: host.name != "b")
     assert "A node still runs on c." in survey(site, "ad").precautions
+
+
+def test_the_plan_names_the_hosts_that_could_not_start_again(site):
+    found = survey(site, "ad")
+    found.reports["a"] = replace(found.reports["a"], release="0.6.0")
+    assert "they stay down until you do: d." in found.precautions
+
+    found.reports["d"] = replace(found.reports["d"], release="0.6.0")
+    assert "Upgrade" not in found.precautions

@@ -37,7 +37,10 @@ def test_it_waits_for_every_host(survey):
     unattended.lost_database.recover.assert_not_called()
 
 
-def test_it_waits_until_every_host_is_upgraded(survey):
+@pytest.mark.parametrize("has_failed", [False, True])
+def test_it_waits_until_every_host_is_upgraded(survey, has_failed):
+    if has_failed:
+        Attempt(unattended._newer_journals()).write(survey.site)
     survey.reports = {"third": Fake(roster=survey.roster, is_failover_paused=False, release="")}
 
     unattended.merge(survey, print)
