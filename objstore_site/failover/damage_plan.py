@@ -50,7 +50,7 @@ def decide(
     is_patient = waited_s < SWITCH_WITHIN_S
     for standby in sorted(primary.standbys, key=lambda one: one.lag_bytes):
         is_ready = standby.name in untried and standby.is_streaming and standby.is_synchronous
-        if is_ready and (is_patient or has_rebuild_failed):
+        if is_ready and (is_patient or has_rebuild_failed or outdated):
             return Repair(Action.SWITCH, f"The cluster switches to {standby.name}.", standby.name)
     if absent := [host.name for host in roster.hosts if host.name not in reports]:
         return ask(f"The repair waits for these hosts: {', '.join(absent)}.")

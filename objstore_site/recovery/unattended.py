@@ -48,9 +48,7 @@ def merge(survey: Survey, say: Callable[[str], None]) -> None:
         return
     subject = _newer_journals()
     if outdated := outdated_hosts(survey.reports):
-        problem = (
-            f"The automatic merge waits until these hosts are upgraded: {', '.join(outdated)}."
-        )
+        problem = f"A merge must wait until these hosts are upgraded: {', '.join(outdated)}."
         _post(site, problem, "Upgrade them one at a time, without waiting for `/ready`.")
     elif subject == last.subject:
         _post(site, f"The automatic merge did not succeed; see {site.home.logs}/reconcile.log.")

@@ -110,7 +110,7 @@ def _damage_fix() -> str:
     if (home / "keys" / "members.json").exists():
         return (
             "A highly available cluster switches to a standby or rebuilds the database by itself."
-            " Otherwise, run `objstore cluster recover --yes` on the primary's host."
+            " Otherwise, run `objstore cluster recover` on the primary's host, and follow its plan."
         )
     if (home / "postgresql").exists():
         return "The store restarts and rebuilds the database by itself, or logs why it cannot."
