@@ -48,7 +48,9 @@ def decide(
     eligible = {host.name for host in roster.members if roster.may_lead(host)}
     untried = {name for name, one in reports.items() if name in eligible and not one.damage}
     is_patient = waited_s < SWITCH_WITHIN_S
-    for standby in sorted(primary.standbys, key=lambda one: one.lag_bytes):
+    # An outdated host does not check its copy, so it is the last choice.
+    unchecked = outdated_hosts(reports)
+    for standby in sorted(primary.standbys, key=lambda one: (one.name in unchecked, one.lag_bytes)):
         is_ready = standby.name in untried and standby.is_streaming and standby.is_synchronous
         if is_ready and (is_patient or has_rebuild_failed or outdated):
             return Repair(Action.SWITCH, f"The cluster switches to {standby.name}.", standby.name)

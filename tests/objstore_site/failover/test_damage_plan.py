@@ -73,13 +73,14 @@ def test_a_rebuild_waits_for_a_host_that_it_would_restart_into_an_older_release(
     assert repair.advice.endswith("upgraded: c.")
 
 
-def test_a_late_standby_takes_over_while_a_rebuild_must_wait_for_an_upgrade():
+@pytest.mark.parametrize(("outdated", "upgraded"), ["bc", "cb"])
+def test_a_late_upgraded_standby_takes_over_while_a_rebuild_must_wait(outdated, upgraded):
     reports = cluster()
-    reports["c"] = replace(reports["c"], release="")
+    reports[outdated] = replace(reports[outdated], release="")
 
     repair = decide(reports["a"], reports, waited_s=SWITCH_WITHIN_S, has_rebuild_failed=False)
 
-    assert (repair.action, repair.successor) == (Action.SWITCH, "b")
+    assert (repair.action, repair.successor) == (Action.SWITCH, upgraded)
 
 
 @pytest.mark.parametrize(
