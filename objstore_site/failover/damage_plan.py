@@ -32,11 +32,12 @@ def decide(
     primary: Report, reports: Mapping[str, Report], *, waited_s: float, has_rebuild_failed: bool
 ) -> Repair:
     """`reports` are those of the running hosts. No copy that was found damaged is tried again."""
-    roster, outdated = primary.roster, ", ".join(outdated_hosts(reports))
+    roster, outdated = primary.roster, outdated_hosts(reports)
 
     def ask(reason: str) -> Repair:
         if outdated:
-            advice = f"{reason} A rebuild must wait until these hosts are upgraded: {outdated}."
+            names = ", ".join(outdated)
+            advice = f"{reason} A rebuild must wait until these hosts are upgraded: {names}."
             return Repair(Action.ASK_OPERATOR, advice)
         command = f"`objstore cluster recover --yes` on {primary.profile.name}"
         return Repair(Action.ASK_OPERATOR, f"{reason} To rebuild the database now, run {command}.")
@@ -49,8 +50,7 @@ def decide(
     untried = {name for name, one in reports.items() if name in eligible and not one.damage}
     is_patient = waited_s < SWITCH_WITHIN_S
     # An outdated host does not check its copy, so it is the last choice.
-    unchecked = outdated_hosts(reports)
-    for standby in sorted(primary.standbys, key=lambda one: (one.name in unchecked, one.lag_bytes)):
+    for standby in sorted(primary.standbys, key=lambda one: (one.name in outdated, one.lag_bytes)):
         is_ready = standby.name in untried and standby.is_streaming and standby.is_synchronous
         if is_ready and (is_patient or has_rebuild_failed or outdated):
             return Repair(Action.SWITCH, f"The cluster switches to {standby.name}.", standby.name)
