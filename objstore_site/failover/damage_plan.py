@@ -33,13 +33,16 @@ def decide(
 ) -> Repair:
     """`reports` are those of the running hosts. No copy that was found damaged is tried again."""
     roster, outdated = primary.roster, outdated_hosts(reports)
+    absent = [host.name for host in roster.hosts if host.name not in reports]
 
     def ask(reason: str) -> Repair:
         if outdated:
             names = ", ".join(outdated)
             advice = f"{reason} A rebuild must wait until these hosts are upgraded: {names}."
             return Repair(Action.ASK_OPERATOR, advice)
-        command = f"`objstore cluster recover --yes` on {primary.profile.name}"
+        # Without --yes, the command first says what to check about the absent hosts.
+        flag = "" if absent else " --yes"
+        command = f"`objstore cluster recover{flag}` on {primary.profile.name}"
         return Repair(Action.ASK_OPERATOR, f"{reason} To rebuild the database now, run {command}.")
 
     if not roster.is_ha:
@@ -54,7 +57,7 @@ def decide(
         is_ready = standby.name in untried and standby.is_streaming and standby.is_synchronous
         if is_ready and (is_patient or has_rebuild_failed or outdated):
             return Repair(Action.SWITCH, f"The cluster switches to {standby.name}.", standby.name)
-    if absent := [host.name for host in roster.hosts if host.name not in reports]:
+    if absent:
         return ask(f"The repair waits for these hosts: {', '.join(absent)}.")
     if untried and is_patient:
         return Repair(Action.AWAIT_STANDBY, "The cluster switches once a standby has caught up.")

@@ -58,7 +58,17 @@ def test_the_least_repair_is_chosen(state, waited_s, has_failed, action, success
     repair = decide(reports["a"], reports, waited_s=waited_s, has_rebuild_failed=has_failed)
 
     assert (repair.action, repair.successor) == (action, successor)
-    assert ("recover --yes` on a" in repair.advice) == (action is Action.ASK_OPERATOR)
+    assert ("`objstore cluster recover" in repair.advice) == (action is Action.ASK_OPERATOR)
+
+
+@pytest.mark.parametrize("state", [{}, {"is_failover_paused": True}, {"is_ha": False}])
+@pytest.mark.parametrize(("up", "command"), [("abc", "recover --yes`"), ("ab", "recover`")])
+def test_the_advice_skips_the_plan_only_if_every_host_answers(state, up, command):
+    reports = cluster(damaged="abc", up=up, **state)
+
+    repair = decide(reports["a"], reports, waited_s=0, has_rebuild_failed=True)
+
+    assert repair.advice.endswith(f"{command} on a.")
 
 
 @pytest.mark.parametrize("is_paused", [False, True])
