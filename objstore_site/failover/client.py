@@ -49,10 +49,11 @@ class Agents:
                     reports[report.profile.name] = report
                     roster = report.roster if report.roster.is_newer_than(roster) else roster
 
-    def switch_over(self, primary: Host, successor: str | None = None) -> None:
+    def switch_over(self, primary: Host) -> None:
         """Have Patroni hand the primary's role to a standby, and wait for it."""
         url = f"{patroni_url(primary.address)}/switchover"
-        self._post(primary.profile, url, {"leader": primary.name, "candidate": successor}, 60)
+        # Patroni would promote a named candidate even if only another standby had the last commits.
+        self._post(primary.profile, url, {"leader": primary.name}, 60)
 
     def _report(self, host: Profile) -> Report | None:
         with suppress(InvalidRequest):

@@ -6,7 +6,7 @@ from collections.abc import Mapping
 from dataclasses import dataclass
 from enum import Enum, auto
 
-from objstore_site.failover.reports import Report, outdated_hosts
+from objstore_site.failover.reports import Report, can_hand_over, outdated_hosts
 
 # How long a standby gets to take over, while nothing else is in the way.
 SWITCH_WITHIN_S = 300.0
@@ -21,11 +21,10 @@ class Action(Enum):
 
 @dataclass(frozen=True)
 class Repair:
-    """`advice` is for the status, and `successor` names the standby of a switch."""
+    """`advice` is for the status."""
 
     action: Action
     advice: str
-    successor: str = ""
 
 
 def decide(
@@ -35,15 +34,15 @@ def decide(
     roster, outdated = primary.roster, outdated_hosts(reports)
     absent = [host.name for host in roster.hosts if host.name not in reports]
 
-    def ask(reason: str) -> Repair:
+    def ask(reason: str, action: Action = Action.ASK_OPERATOR) -> Repair:
         if outdated:
             names = ", ".join(outdated)
             advice = f"{reason} A rebuild must wait until these hosts are upgraded: {names}."
-            return Repair(Action.ASK_OPERATOR, advice)
+            return Repair(action, advice)
         # Without --yes, the command first says what to check about the absent hosts.
         flag = "" if absent else " --yes"
         command = f"`objstore cluster recover{flag}` on {primary.profile.name}"
-        return Repair(Action.ASK_OPERATOR, f"{reason} To rebuild the database now, run {command}.")
+        return Repair(action, f"{reason} To rebuild the database now, run {command}.")
 
     if not roster.is_ha:
         return ask("The cluster has no standby.")
@@ -52,11 +51,14 @@ def decide(
     eligible = {host.name for host in roster.members if roster.may_lead(host)}
     untried = {name for name, one in reports.items() if name in eligible and not one.damage}
     is_patient = waited_s < SWITCH_WITHIN_S
-    # An outdated host does not check its copy, so it is the last choice.
-    for standby in sorted(primary.standbys, key=lambda one: (one.name in outdated, one.lag_bytes)):
-        is_ready = standby.name in untried and standby.is_streaming and standby.is_synchronous
-        if is_ready and (is_patient or has_rebuild_failed or outdated):
-            return Repair(Action.SWITCH, f"The cluster switches to {standby.name}.", standby.name)
+    # Patroni chooses among these. It drops a damaged one as soon as another can replace it.
+    synchronous = {one.name for one in primary.standbys if one.is_synchronous}
+    running = synchronous & reports.keys()
+    if running and running <= untried and can_hand_over(primary):
+        if is_patient:
+            return Repair(Action.SWITCH, "The cluster switches to a standby.")
+        if has_rebuild_failed or outdated:
+            return ask("No standby has taken over yet.", Action.SWITCH)
     if absent:
         return ask(f"The repair waits for these hosts: {', '.join(absent)}.")
     if untried and is_patient:

@@ -33,7 +33,7 @@ _WRITTEN = """
 _STANDBYS = """
     SELECT application_name, state = 'streaming', sync_state IN ('sync', 'quorum'),
            coalesce(greatest(pg_current_wal_lsn() - replay_lsn, 0), 0),
-           coalesce(extract(epoch FROM replay_lag), 0)
+           coalesce(extract(epoch FROM replay_lag), 0), coalesce(replay_lsn - '0/0', 0)
       FROM pg_stat_replication WHERE state <> 'backup' ORDER BY 1
 """
 _LAST_CHECK = """
@@ -116,6 +116,9 @@ class LocalDatabase:
     def __init__(self, sockets: Path) -> None:
         self._sockets = sockets
         self._connection: psycopg.AsyncConnection[tuple[Any, ...]] | None = None
+        # The synchronous standbys, and the end of the WAL when they were first seen as that set.
+        self._synchronous: set[str] = set()
+        self._synchronous_since_lsn = 0
 
     async def state(self) -> DatabaseState:
         try:
@@ -124,15 +127,23 @@ class LocalDatabase:
         except (psycopg.Error, TimeoutError):
             if self._connection is not None:
                 await self._connection.close()
-            self._connection = None
+            self._connection, self._synchronous = None, set()
             return DatabaseState()
 
     async def _read(self) -> DatabaseState:
         [(is_standby, is_streaming, received, timeline)] = await self._rows(_ROLE)
         if is_standby:
+            self._synchronous = set()
             return DatabaseState(
                 is_streaming=is_streaming, received_lsn=int(received), timeline=timeline
             )
+        rows = await self._rows(_STANDBYS)
+        [(oldest,)] = await self._rows(_OLDEST_WAL)
+        oldest_lsn = (int(oldest[:8], 16) << 32) + int(oldest[8:], 16) * _WAL_SEGMENT_BYTES
+        [(segment, written, waits_for_wal)] = await self._rows(_WRITTEN)
+        synchronous = {name for name, _, counts, *_ in rows if counts}
+        if synchronous != self._synchronous:
+            self._synchronous, self._synchronous_since_lsn = synchronous, int(written)
         standbys = tuple(
             Standby(
                 name=name,
@@ -140,12 +151,10 @@ class LocalDatabase:
                 is_synchronous=counts,
                 lag_bytes=int(lag_bytes),
                 lag_s=float(lag_s),
+                is_catching_up=replayed < self._synchronous_since_lsn,
             )
-            for name, streams, counts, lag_bytes, lag_s in await self._rows(_STANDBYS)
+            for name, streams, counts, lag_bytes, lag_s, replayed in rows
         )
-        [(oldest,)] = await self._rows(_OLDEST_WAL)
-        oldest_lsn = (int(oldest[:8], 16) << 32) + int(oldest[8:], 16) * _WAL_SEGMENT_BYTES
-        [(segment, written, waits_for_wal)] = await self._rows(_WRITTEN)
         return DatabaseState(
             is_primary=True,
             received_lsn=int(written),

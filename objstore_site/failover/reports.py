@@ -27,6 +27,8 @@ class Standby(msgspec.Struct, frozen=True, kw_only=True):
     is_synchronous: bool
     lag_bytes: int
     lag_s: float
+    # It has not replayed all that was written before the set of synchronous standbys last changed.
+    is_catching_up: bool = False
 
 
 class Health(msgspec.Struct, frozen=True, kw_only=True):
@@ -129,6 +131,17 @@ class View(msgspec.Struct, frozen=True, kw_only=True):
 def outdated_hosts(reports: Mapping[str, Report]) -> list[str]:
     """The hosts that could not start again on this release's database. A recovery restarts all."""
     return sorted(name for name, report in reports.items() if not report.release)
+
+
+def can_hand_over(primary: Report) -> bool:
+    """Whether the most advanced synchronous standby has every acknowledged commit.
+
+    Patroni forgets a standby that leaves, even if it alone confirmed the last commits.
+    """
+    return any(
+        one.is_streaming and one.is_synchronous and not one.is_catching_up
+        for one in primary.standbys
+    )
 
 
 def health_of(reports: Mapping[str, Report]) -> dict[str, Health]:

@@ -71,13 +71,13 @@ class WatchdogLink:
         able = [name for name in able if name in current]
         if len(able) >= watchdog.NEEDED_STANDBYS and monotonic() >= self._switch_at:
             self._switch_at = monotonic() + _SWITCH_EVERY_S
-            log.warning("The database's disk is full; switching to %s", able[0])
-            self._in_background(asyncio.create_task(self._switch(own.roster, able[0])))
+            log.warning("The database's disk is full; switching to a standby")
+            self._in_background(asyncio.create_task(self._switch(own.roster)))
 
-    async def _switch(self, roster: Roster, successor: str) -> None:
+    async def _switch(self, roster: Roster) -> None:
         with suppress(InvalidRequest, OSError):  # the watchdog then stops this primary
             agents = Agents(self._site)
-            await asyncio.to_thread(agents.switch_over, self._site.own_entry(roster), successor)
+            await asyncio.to_thread(agents.switch_over, self._site.own_entry(roster))
 
     async def _resolve(self, roster: Roster) -> None:
         """The resolver reads files, so the watchdog gets IP addresses."""

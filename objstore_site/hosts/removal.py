@@ -12,7 +12,7 @@ from objstore_core.jobs.models import Job
 from objstore_core.tenants import audit
 from objstore_site.failover import selection
 from objstore_site.failover.client import Agents, offers_drives, primary_of
-from objstore_site.failover.reports import Report
+from objstore_site.failover.reports import Report, can_hand_over
 from objstore_site.failover.roster import Host, Profile, Roster
 from objstore_site.failover.site import Site
 from objstore_site.hosts import credential_handover
@@ -152,6 +152,8 @@ def _end_membership(agents: Agents, host: Host) -> None:
         primary = primary_of(roster, reports)
         try:
             if primary is not None and primary.name == host.name:
+                if not can_hand_over(reports[primary.name]):
+                    raise InvalidRequest("no standby has caught up")
                 agents.switch_over(primary)
             elif primary is not None:
                 agents.call(reports[primary.name].profile, "remove", host.name)

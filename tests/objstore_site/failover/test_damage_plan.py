@@ -8,14 +8,18 @@ from objstore_site.failover.reports import Report, Standby
 from objstore_site.failover.roster import Host, Profile, Role, founded_by
 
 
-def cluster(
-    *, up="abc", damaged="a", streaming="bc", synchronous="bc", is_ha=True, anchor="", **state
-):
+def cluster(*, up="abc", damaged="a", streaming="bc", synchronous="bc", behind="", **state):
+    is_ha, anchor = state.pop("is_ha", True), state.pop("anchor", "")
     hosts = tuple(Host(profile=Profile(name=one, address=one), role=Role.VOTER) for one in "abc")
     roster = replace(founded_by(hosts[0].profile, is_ha=is_ha), hosts=hosts, anchor=anchor)
     standbys = tuple(
         Standby(
-            name=one, is_streaming=True, is_synchronous=one in synchronous, lag_bytes=0, lag_s=0
+            name=one,
+            is_streaming=True,
+            is_synchronous=one in synchronous,
+            is_catching_up=one in behind,
+            lag_bytes=0,
+            lag_s=0,
         )
         for one in streaming
     )
@@ -34,31 +38,36 @@ def cluster(
 
 
 @pytest.mark.parametrize(
-    ("state", "waited_s", "has_failed", "action", "successor"),
+    ("state", "waited_s", "has_failed", "action"),
     [
-        ({}, 0, False, Action.SWITCH, "b"),
-        ({"damaged": "ab"}, 0, False, Action.SWITCH, "c"),
-        ({"synchronous": "c"}, 0, False, Action.SWITCH, "c"),
-        ({"up": "ac"}, 0, False, Action.SWITCH, "c"),
-        ({}, SWITCH_WITHIN_S, True, Action.SWITCH, "b"),
-        ({"streaming": ""}, 0, False, Action.AWAIT_STANDBY, ""),
-        ({"streaming": ""}, SWITCH_WITHIN_S, False, Action.REBUILD, ""),
-        ({}, SWITCH_WITHIN_S, False, Action.REBUILD, ""),
-        ({"damaged": "abc"}, 0, False, Action.REBUILD, ""),
-        ({"anchor": "a"}, 0, False, Action.REBUILD, ""),
-        ({"damaged": "abc"}, 0, True, Action.ASK_OPERATOR, ""),
-        ({"damaged": "ab", "up": "ab"}, 0, False, Action.ASK_OPERATOR, ""),
-        ({"is_failover_paused": True}, 0, False, Action.ASK_OPERATOR, ""),
-        ({"is_ha": False}, 0, False, Action.ASK_OPERATOR, ""),
+        ({}, 0, False, Action.SWITCH),
+        ({"damaged": "ab"}, 0, False, Action.AWAIT_STANDBY),
+        ({"damaged": "ab", "synchronous": "c"}, 0, False, Action.SWITCH),
+        ({"damaged": "ab", "synchronous": "c", "behind": "c"}, 0, False, Action.AWAIT_STANDBY),
+        ({"behind": "b"}, 0, False, Action.SWITCH),
+        ({"behind": "bc"}, 0, False, Action.AWAIT_STANDBY),
+        ({"synchronous": "c"}, 0, False, Action.SWITCH),
+        ({"up": "ac"}, 0, False, Action.SWITCH),
+        ({}, SWITCH_WITHIN_S, True, Action.SWITCH),
+        ({"streaming": ""}, 0, False, Action.AWAIT_STANDBY),
+        ({"streaming": ""}, SWITCH_WITHIN_S, False, Action.REBUILD),
+        ({}, SWITCH_WITHIN_S, False, Action.REBUILD),
+        ({"damaged": "abc"}, 0, False, Action.REBUILD),
+        ({"anchor": "a"}, 0, False, Action.REBUILD),
+        ({"damaged": "abc"}, 0, True, Action.ASK_OPERATOR),
+        ({"damaged": "ab", "up": "ab"}, 0, False, Action.ASK_OPERATOR),
+        ({"is_failover_paused": True}, 0, False, Action.ASK_OPERATOR),
+        ({"is_ha": False}, 0, False, Action.ASK_OPERATOR),
     ],
 )
-def test_the_least_repair_is_chosen(state, waited_s, has_failed, action, successor):
+def test_the_least_repair_is_chosen(state, waited_s, has_failed, action):
     reports = cluster(**state)
 
     repair = decide(reports["a"], reports, waited_s=waited_s, has_rebuild_failed=has_failed)
 
-    assert (repair.action, repair.successor) == (action, successor)
-    assert ("`objstore cluster recover" in repair.advice) == (action is Action.ASK_OPERATOR)
+    assert repair.action is action
+    needs_operator = has_failed or action is Action.ASK_OPERATOR
+    assert ("`objstore cluster recover" in repair.advice) == needs_operator
 
 
 @pytest.mark.parametrize("state", [{}, {"is_failover_paused": True}, {"is_ha": False}])
@@ -83,14 +92,14 @@ def test_a_rebuild_waits_for_a_host_that_it_would_restart_into_an_older_release(
     assert repair.advice.endswith("upgraded: c.")
 
 
-@pytest.mark.parametrize(("outdated", "upgraded"), ["bc", "cb"])
-def test_a_late_upgraded_standby_takes_over_while_a_rebuild_must_wait(outdated, upgraded):
+def test_a_late_standby_takes_over_while_a_rebuild_must_wait_for_an_upgrade():
     reports = cluster()
-    reports[outdated] = replace(reports[outdated], release="")
+    reports["c"] = replace(reports["c"], release="")
 
     repair = decide(reports["a"], reports, waited_s=SWITCH_WITHIN_S, has_rebuild_failed=False)
 
-    assert (repair.action, repair.successor) == (Action.SWITCH, upgraded)
+    assert repair.action is Action.SWITCH
+    assert repair.advice.endswith("upgraded: c.")
 
 
 @pytest.mark.parametrize(
