@@ -49,11 +49,13 @@ class Agents:
                     reports[report.profile.name] = report
                     roster = report.roster if report.roster.is_newer_than(roster) else roster
 
-    def switch_over(self, primary: Host) -> None:
-        """Have Patroni hand the primary's role to a standby, and wait for it."""
+    def switch_over(self, primary: Host, successor: str | None = None) -> None:
+        """Have Patroni hand the primary's role to a standby, and wait for it.
+
+        Name no successor that runs 0.5.0 or older, which would take over even if it lacked commits.
+        """
         url = f"{patroni_url(primary.address)}/switchover"
-        # Patroni would promote a named candidate even if only another standby had the last commits.
-        self._post(primary.profile, url, {"leader": primary.name}, 60)
+        self._post(primary.profile, url, {"leader": primary.name, "candidate": successor}, 60)
 
     def _report(self, host: Profile) -> Report | None:
         with suppress(InvalidRequest):

@@ -140,7 +140,7 @@ class DamageMonitor:
         self.repair = repair
         if repair.action is Action.SWITCH:
             host = self._site.own_entry(own.roster)
-            await asyncio.to_thread(Agents(self._site).switch_over, host)
+            await asyncio.to_thread(Agents(self._site).switch_over, host, repair.successor)
 
     def _post_notice(self, primary: Report | None) -> None:
         notice = None

@@ -21,10 +21,11 @@ class Action(Enum):
 
 @dataclass(frozen=True)
 class Repair:
-    """`advice` is for the status."""
+    """`advice` is for the status. A switch without a `successor` leaves the choice to Patroni."""
 
     action: Action
     advice: str
+    successor: str | None = None
 
 
 def decide(
@@ -34,15 +35,15 @@ def decide(
     roster, outdated = primary.roster, outdated_hosts(reports)
     absent = [host.name for host in roster.hosts if host.name not in reports]
 
-    def ask(reason: str, action: Action = Action.ASK_OPERATOR) -> Repair:
+    def ask(reason: str) -> Repair:
         if outdated:
             names = ", ".join(outdated)
             advice = f"{reason} A rebuild must wait until these hosts are upgraded: {names}."
-            return Repair(action, advice)
+            return Repair(Action.ASK_OPERATOR, advice)
         # Without --yes, the command first says what to check about the absent hosts.
         flag = "" if absent else " --yes"
         command = f"`objstore cluster recover{flag}` on {primary.profile.name}"
-        return Repair(action, f"{reason} To rebuild the database now, run {command}.")
+        return Repair(Action.ASK_OPERATOR, f"{reason} To rebuild the database now, run {command}.")
 
     if not roster.is_ha:
         return ask("The cluster has no standby.")
@@ -51,14 +52,15 @@ def decide(
     eligible = {host.name for host in roster.members if roster.may_lead(host)}
     untried = {name for name, one in reports.items() if name in eligible and not one.damage}
     is_patient = waited_s < SWITCH_WITHIN_S
-    # Patroni chooses among these. It drops a damaged one as soon as another can replace it.
-    synchronous = {one.name for one in primary.standbys if one.is_synchronous}
-    running = synchronous & reports.keys()
-    if running and running <= untried and can_hand_over(primary):
+    # Any of these may win. Patroni drops a damaged one as soon as another can replace it.
+    by_lag = sorted(primary.standbys, key=lambda one: one.lag_bytes)
+    candidates = [one.name for one in by_lag if one.is_synchronous and one.name in reports]
+    if candidates and untried.issuperset(candidates) and can_hand_over(primary):
+        successor = next((name for name in candidates if name not in outdated), None)
         if is_patient:
-            return Repair(Action.SWITCH, "The cluster switches to a standby.")
+            return Repair(Action.SWITCH, "The cluster switches to a standby.", successor)
         if has_rebuild_failed or outdated:
-            return ask("No standby has taken over yet.", Action.SWITCH)
+            return Repair(Action.SWITCH, ask("No standby has taken over yet.").advice, successor)
     if absent:
         return ask(f"The repair waits for these hosts: {', '.join(absent)}.")
     if untried and is_patient:
@@ -77,4 +79,4 @@ def may_replace(own: Report, primary: Report | None) -> bool:
     streaming = {one.name: one for one in primary.standbys if one.is_streaming}
     if primary.roster.anchor or streaming.pop(own.profile.name, None) is None:
         return True
-    return any(one.is_synchronous for one in streaming.values())
+    return any(one.is_synchronous and not one.is_catching_up for one in streaming.values())

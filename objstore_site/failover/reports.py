@@ -136,7 +136,7 @@ def outdated_hosts(reports: Mapping[str, Report]) -> list[str]:
 def can_hand_over(primary: Report) -> bool:
     """Whether the most advanced synchronous standby has every acknowledged commit.
 
-    Patroni forgets a standby that leaves, even if it alone confirmed the last commits.
+    A standby that has just left may be the only one that confirmed the last commits.
     """
     return any(
         one.is_streaming and one.is_synchronous and not one.is_catching_up

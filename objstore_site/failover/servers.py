@@ -397,7 +397,9 @@ class ClusterServers:
 
     def _patroni(self, roster: Roster) -> Child:
         site, file = self.site, members.patroni_file(self.site.config)
+        script = Path(__file__).with_name("patroni_main.py")
         reached = (
+            script,
             Path(sys.executable),
             Path(sys.executable).resolve(),
             Path(yaml.__file__),
@@ -408,7 +410,7 @@ class ClusterServers:
         starter = Program(
             home=site.config.home, account=privileges.server_account(), reached=reached
         )
-        command = [sys.executable, "-m", "patroni", str(file)]
+        command = [sys.executable, "-P", str(script), "patroni", str(file)]
         return Child("patroni", command, starter, site.home.logs / "patroni.log", 0)
 
     def _follow_redis(self, roster: Roster) -> list[str]:

@@ -66,18 +66,19 @@ class WatchdogLink:
             process.stdin.write(json.dumps(state).encode() + b"\n")
 
     def _switch_over(self, own: Report, peers: list[Report]) -> None:
-        current = {one.name for one in own.standbys if one.is_streaming and one.is_synchronous}
-        able = [one.profile.name for one in peers if one.can_write and not one.damage]
-        able = [name for name in able if name in current]
+        healthy = {one.profile.name for one in peers if one.can_write and not one.damage}
+        by_lag = sorted(own.standbys, key=lambda one: one.lag_bytes)
+        current = [one.name for one in by_lag if one.is_streaming and one.is_synchronous]
+        able = [name for name in current if name in healthy]
         if len(able) >= watchdog.NEEDED_STANDBYS and monotonic() >= self._switch_at:
             self._switch_at = monotonic() + _SWITCH_EVERY_S
-            log.warning("The database's disk is full; switching to a standby")
-            self._in_background(asyncio.create_task(self._switch(own.roster)))
+            log.warning("The database's disk is full; switching to %s", able[0])
+            self._in_background(asyncio.create_task(self._switch(own.roster, able[0])))
 
-    async def _switch(self, roster: Roster) -> None:
+    async def _switch(self, roster: Roster, successor: str) -> None:
         with suppress(InvalidRequest, OSError):  # the watchdog then stops this primary
             agents = Agents(self._site)
-            await asyncio.to_thread(agents.switch_over, self._site.own_entry(roster))
+            await asyncio.to_thread(agents.switch_over, self._site.own_entry(roster), successor)
 
     async def _resolve(self, roster: Roster) -> None:
         """The resolver reads files, so the watchdog gets IP addresses."""

@@ -92,6 +92,18 @@ def test_a_rebuild_waits_for_a_host_that_it_would_restart_into_an_older_release(
     assert repair.advice.endswith("upgraded: c.")
 
 
+@pytest.mark.parametrize(("outdated", "successor"), [("", "c"), ("c", "b"), ("bc", None)])
+def test_the_upgraded_standby_with_the_least_lag_is_named(outdated, successor):
+    reports = cluster()
+    reports |= {name: replace(reports[name], release="") for name in outdated}
+    slow, fast = reports["a"].standbys
+    primary = replace(reports["a"], standbys=(replace(slow, lag_bytes=1), fast))
+
+    repair = decide(primary, reports, waited_s=0, has_rebuild_failed=False)
+
+    assert (repair.action, repair.successor) == (Action.SWITCH, successor)
+
+
 def test_a_late_standby_takes_over_while_a_rebuild_must_wait_for_an_upgrade():
     reports = cluster()
     reports["c"] = replace(reports["c"], release="")
@@ -110,6 +122,7 @@ def test_a_late_standby_takes_over_while_a_rebuild_must_wait_for_an_upgrade():
         ({"streaming": "b"}, False),
         ({"synchronous": "b"}, False),
         ({"synchronous": "c"}, True),
+        ({"synchronous": "c", "behind": "c"}, False),
         ({"is_verified": False}, False),
         ({"damaged": ""}, False),
     ],

@@ -1,0 +1,72 @@
+"""Runs Patroni with two guards against promoting a standby that lacks acknowledged commits.
+
+This is a script, and imports nothing of objstore. Its arguments are `patroni` and the
+configuration file. The guards extend Patroni's internals, so its minor release is pinned.
+"""
+
+from __future__ import annotations
+
+import logging
+import sys
+from collections.abc import Iterator
+
+import patroni.postgresql  # before `ha`, whose imports are otherwise circular
+from patroni import ha
+from patroni.__main__ import main
+from patroni.postgresql.sync import SyncHandler
+from patroni.quorum import QuorumStateResolver, Transition
+
+log = logging.getLogger("patroni.ha")
+
+
+class RecheckingSyncHandler(SyncHandler):
+    """After each change of `synchronous_standby_names`, every standby must catch up again."""
+
+    def _handle_synchronous_standby_names_change(self) -> None:
+        before = self._synchronous_standby_names
+        super()._handle_synchronous_standby_names_change()
+        if self._synchronous_standby_names != before:
+            self._ready_replicas.clear()
+
+
+class CatchUpResolver(QuorumStateResolver):
+    """Keeps a departed standby among the voters until another has the commits that it confirmed.
+
+    Patroni would drop it at once, and could then promote the other without asking it.
+    """
+
+    def __iter__(self) -> Iterator[Transition]:
+        voters, has_caught_up = self.voters, self.numsync_confirmed > 0
+        for transition in super().__iter__():
+            kind, leader, _, names = transition
+            if kind == "sync":
+                has_caught_up = False
+            elif kind == "quorum":
+                # Without voters, Patroni promotes nobody; see `succession.py`.
+                if names and voters - names - {leader} and not has_caught_up:
+                    return
+                voters = names
+            yield transition
+
+
+class VotingHa(ha.Ha):
+    """The named candidate of a switchover needs the same votes as any other successor."""
+
+    def manual_failover_process_no_leader(self) -> bool | None:
+        request, sync = self.cluster.failover, self.cluster.sync
+        assert request is not None
+        is_named = request.leader and request.candidate == self.state_handler.name
+        if is_named and self.quorum_commit_mode_is_active():
+            voters = [one for one in self.cluster.members if sync.matches(one.name)]
+            if not self._is_healthiest_node(voters, check_replication_lag=False):
+                log.warning("This candidate may lack commits, so an election follows")
+                self.dcs.manual_failover("", "", version=request.version)
+                return False
+        return super().manual_failover_process_no_leader()
+
+
+if __name__ == "__main__":
+    vars(patroni.postgresql).update(SyncHandler=RecheckingSyncHandler)
+    vars(ha).update(QuorumStateResolver=CatchUpResolver, Ha=VotingHa)
+    del sys.argv[0]
+    main()
