@@ -36,16 +36,18 @@ class CatchUpResolver(QuorumStateResolver):
     """
 
     def __iter__(self) -> Iterator[Transition]:
-        voters, has_caught_up = self.voters, self.numsync_confirmed > 0
+        # A standby confirms commits as soon as it is in `sync`, which may be before it is a voter.
+        voters, quorum, caught_up = self.voters | self.sync, self.quorum, self.numsync_confirmed
         for transition in super().__iter__():
-            kind, leader, _, names = transition
+            kind, leader, number, names = transition
             if kind == "sync":
-                has_caught_up = False
+                caught_up = 0
             elif kind == "quorum":
+                needs_fewer_votes = number < quorum or voters - names - {leader}
                 # Without voters, Patroni promotes nobody; see `succession.py`.
-                if names and voters - names - {leader} and not has_caught_up:
+                if names and needs_fewer_votes and caught_up < max(len(names) - number, 1):
                     return
-                voters = names
+                voters, quorum = names, number
             yield transition
 
 
@@ -59,8 +61,10 @@ class VotingHa(ha.Ha):
         if is_named and self.quorum_commit_mode_is_active():
             voters = [one for one in self.cluster.members if sync.matches(one.name)]
             if not self._is_healthiest_node(voters, check_replication_lag=False):
-                log.warning("This candidate may lack commits, so an election follows")
-                self.dcs.manual_failover("", "", version=request.version)
+                log.warning("This candidate may lack commits, and declines the switchover")
+                # A paused cluster holds no election, so its former primary takes over again.
+                instead = request.leader if self.is_paused() else ""
+                self.dcs.manual_failover("", instead, version=request.version)
                 return False
         return super().manual_failover_process_no_leader()
 

@@ -5,6 +5,7 @@ import time
 from contextlib import contextmanager, suppress
 
 import psutil
+import psycopg
 import pytest
 
 from objstore_core.base.config import Config
@@ -61,6 +62,26 @@ def test_a_switchover_that_names_it_promotes_another(cluster):
 
     assert cluster.settled() is fast
     assert ("switchover",) in fast.sql("SELECT name FROM acknowledged")
+
+
+def test_a_paused_primary_resumes_after_a_switchover_that_names_it(cluster):
+    primary = cluster.settled()
+    slow = next(host for host in cluster.hosts if host is not primary)
+    timeline = "SELECT left(pg_walfile_name(pg_current_wal_lsn()), 8)"
+    before = primary.sql(timeline)
+    primary.manage("cluster", "patronictl", "pause", "--wait")
+
+    def has_resumed():
+        with suppress(psycopg.Error):
+            return primary.sql(timeline) > before
+
+    with missing_a_commit(primary, slow, "paused"):
+        primary.command("cluster", "patronictl", "switchover", "--force", "--candidate", slow.name)
+        wait_for(has_resumed, "a new timeline", within_s=120, tail=cluster.log_tail)
+    primary.manage("cluster", "patronictl", "resume")
+
+    assert cluster.settled() is primary
+    assert ("paused",) in primary.sql("SELECT name FROM acknowledged")
 
 
 def test_it_is_not_promoted_after_the_other_standby_has_left_the_quorum(cluster):

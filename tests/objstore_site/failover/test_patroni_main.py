@@ -29,6 +29,7 @@ def transitions(*, voters, sync, active, confirmed, leader="a"):
         pytest.param("bc", "b", "bc", 0, [("sync", "bc")], id="c returns"),
         pytest.param("bc", "b", "c", 0, [("sync", "c")], id="c returns, and b leaves"),
         pytest.param("bc", "b", "", 0, [("quorum", ""), ("sync", "")], id="both leave"),
+        pytest.param("", "bc", "b", 1, [("sync", "b")], id="c leaves before it is a voter"),
         pytest.param("b", "b", "bc", 1, [("quorum", "bc"), ("sync", "bc")], id="c joins"),
     ],
 )
