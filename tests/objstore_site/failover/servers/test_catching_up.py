@@ -19,7 +19,8 @@ def copy_as_standby(site, root, name):
     data = root / name
     subprocess.run(["cp", "-a", site.home.database, data], check=True)
     (data / "standby.signal").touch()
-    source = f"host={site.postgres_sockets} user={USER} application_name={name}"
+    login = f"user={USER} password={site.membership.password}"
+    source = f"host={site.membership.address} {login} application_name={name}"
     settings = {"shared_buffers": "16MB", "primary_conninfo": source}
     return EmbeddedPostgres(data, root / f"{name}.s", log=root / f"{name}.log", settings=settings)
 
