@@ -13,6 +13,8 @@ from collections.abc import Iterator
 import patroni.postgresql  # before `ha`, whose imports are otherwise circular
 from patroni import ha
 from patroni.__main__ import main
+from patroni.collections import CaseInsensitiveSet
+from patroni.dcs import Member
 from patroni.postgresql.sync import SyncHandler
 from patroni.quorum import QuorumStateResolver, Transition
 
@@ -23,10 +25,10 @@ class RecheckingSyncHandler(SyncHandler):
     """After each change of `synchronous_standby_names`, every standby must catch up again."""
 
     def _handle_synchronous_standby_names_change(self) -> None:
-        before = self._synchronous_standby_names
-        super()._handle_synchronous_standby_names_change()
-        if self._synchronous_standby_names != before:
+        # This comes first, because Patroni records the new value before a query that can fail.
+        if self._postgresql.synchronous_standby_names() != self._synchronous_standby_names:
             self._ready_replicas.clear()
+        super()._handle_synchronous_standby_names_change()
 
 
 class CatchUpResolver(QuorumStateResolver):
@@ -38,14 +40,19 @@ class CatchUpResolver(QuorumStateResolver):
     def __iter__(self) -> Iterator[Transition]:
         # A standby confirms commits as soon as it is in `sync`, which may be before it is a voter.
         voters, quorum, caught_up = self.voters | self.sync, self.quorum, self.numsync_confirmed
+        # A voter that has returned may confirm commits at once, or it could never catch up.
+        returned = CaseInsensitiveSet((self.voters & self.active) - self.sync)
+        widened = CaseInsensitiveSet(self.sync | returned)
+        readmission = [Transition("sync", self.leader, self.numsync, widened)] if returned else []
         for transition in super().__iter__():
             kind, leader, number, names = transition
             if kind == "sync":
-                caught_up = 0
+                caught_up, readmission = 0, []
             elif kind == "quorum":
                 needs_fewer_votes = number < quorum or voters - names - {leader}
                 # Without voters, Patroni promotes nobody; see `succession.py`.
                 if names and needs_fewer_votes and caught_up < max(len(names) - number, 1):
+                    yield from readmission
                     return
                 voters, quorum = names, number
             yield transition
@@ -54,19 +61,38 @@ class CatchUpResolver(QuorumStateResolver):
 class VotingHa(ha.Ha):
     """The named candidate of a switchover needs the same votes as any other successor."""
 
+    def is_failover_possible(
+        self, *, cluster_lsn: int = 0, exclude_failover_candidate: bool = False
+    ) -> bool:
+        """The primary does not step down for a candidate that cannot get those votes."""
+        request = self.cluster.failover
+        is_named = request and request.candidate and request.leader == self.state_handler.name
+        if is_named and self.quorum_commit_mode_is_active():
+            statuses = self.fetch_nodes_statuses(self._voters())
+            if sum(not one.failover_limitation() for one in statuses) <= self.cluster.sync.quorum:
+                log.warning("Too few standbys can vote for a switchover")
+                return False
+        return super().is_failover_possible(
+            cluster_lsn=cluster_lsn, exclude_failover_candidate=exclude_failover_candidate
+        )
+
     def manual_failover_process_no_leader(self) -> bool | None:
-        request, sync = self.cluster.failover, self.cluster.sync
+        request = self.cluster.failover
         assert request is not None
         is_named = request.leader and request.candidate == self.state_handler.name
-        if is_named and self.quorum_commit_mode_is_active():
-            voters = [one for one in self.cluster.members if sync.matches(one.name)]
-            if not self._is_healthiest_node(voters, check_replication_lag=False):
-                log.warning("This candidate may lack commits, and declines the switchover")
-                # A paused cluster holds no election, so its former primary takes over again.
-                instead = request.leader if self.is_paused() else ""
-                self.dcs.manual_failover("", instead, version=request.version)
-                return False
+        needs_votes = is_named and self.quorum_commit_mode_is_active()
+        if needs_votes and not self._is_healthiest_node(
+            self._voters(), check_replication_lag=False
+        ):
+            log.warning("This candidate may lack commits, and declines the switchover")
+            # A paused cluster holds no election, so its former primary takes over again.
+            instead = request.leader if self.is_paused() else ""
+            self.dcs.manual_failover("", instead, version=request.version)
+            return False
         return super().manual_failover_process_no_leader()
+
+    def _voters(self) -> list[Member]:
+        return [one for one in self.cluster.members if self.cluster.sync.matches(one.name)]
 
 
 if __name__ == "__main__":

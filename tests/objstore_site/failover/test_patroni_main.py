@@ -1,8 +1,12 @@
 """The primary `a` keeps a departed standby among the voters until another has caught up."""
 
-import pytest
+from unittest.mock import Mock
 
-from objstore_site.failover.patroni_main import CatchUpResolver
+import pytest
+from patroni import global_config
+from patroni.dcs import Cluster, ClusterConfig, Failover, Member, Status, SyncState
+
+from objstore_site.failover.patroni_main import CatchUpResolver, RecheckingSyncHandler, VotingHa
 
 
 def transitions(*, voters, sync, active, confirmed, leader="a"):
@@ -31,6 +35,7 @@ def transitions(*, voters, sync, active, confirmed, leader="a"):
         pytest.param("bc", "b", "", 0, [("quorum", ""), ("sync", "")], id="both leave"),
         pytest.param("", "bc", "b", 1, [("sync", "b")], id="c leaves before it is a voter"),
         pytest.param("b", "b", "bc", 1, [("quorum", "bc"), ("sync", "bc")], id="c joins"),
+        pytest.param("bcd", "b", "c", 0, [("sync", "bc")], id="c returns while d is away"),
     ],
 )
 def test_a_voter_is_dropped_only_after_a_catch_up(voters, sync, active, confirmed, expected):
@@ -41,3 +46,50 @@ def test_a_new_primary_records_itself_before_any_standby_has_caught_up():
     found = transitions(leader="b", voters="ac", sync="bc", active="c", confirmed=0)
 
     assert found == [("quorum", "bc"), ("sync", "c")]
+
+
+def cluster_with(monkeypatch, voters, request=None):
+    members = [Member(1, name, 1, {"api_url": name, "state": "running"}) for name in "abc"]
+    config = ClusterConfig(1, {"synchronous_mode": "quorum"}, 1)
+    sync = SyncState(1, "a", ",".join(voters), len(voters) - 1)
+    cluster = Cluster("1", config, None, Status.empty(), members, request, sync, None, None)
+    monkeypatch.setattr(global_config, "_GlobalConfig__config", config.data)
+    return cluster
+
+
+def test_a_failed_query_does_not_skip_the_catch_up(monkeypatch):
+    cluster, server = cluster_with(monkeypatch, "bc"), Mock()
+    row = {"pid": 1, "application_name": "b", "sync_state": "quorum", "flush_lsn": 100}
+    server.pg_stat_replication.return_value = [row]
+    server.synchronous_commit.return_value = "on"
+    server.synchronous_standby_names.return_value = "ANY 1 (b,c)"
+    server.last_operation.return_value = 100
+    handler = RecheckingSyncHandler(server)
+    assert set(handler.current_state(cluster).sync_confirmed) == {"b"}
+
+    server.synchronous_standby_names.return_value = "ANY 1 (b)"
+    server.last_operation.return_value = 900
+    server.query.side_effect = TimeoutError
+    with pytest.raises(TimeoutError):
+        handler.current_state(cluster)
+
+    assert not handler.current_state(cluster).sync_confirmed
+
+
+@pytest.mark.parametrize(
+    ("voters", "damaged", "expected"), [("bc", "", True), ("bc", "b", False), ("c", "b", True)]
+)
+def test_the_primary_steps_down_only_if_enough_standbys_can_vote(
+    monkeypatch, voters, damaged, expected
+):
+    def status(member):
+        limitation = "not allowed to promote" if member.name == damaged else None
+        return Mock(member=member, wal_position=100, failover_limitation=lambda: limitation)
+
+    primary = VotingHa.__new__(VotingHa)
+    primary.cluster = cluster_with(monkeypatch, voters, Failover(1, "a", "c", None))
+    primary.state_handler = Mock()
+    primary.state_handler.name = "a"
+    primary.fetch_nodes_statuses = lambda members: [status(one) for one in members]
+
+    assert primary.is_failover_possible() is expected
