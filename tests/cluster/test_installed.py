@@ -21,6 +21,7 @@ from tests.support.accounts import patient_client
 from tests.support.directories import store_directory
 from tests.support.local_store import SMALL, LocalStore, wait_for
 from tests.support.repository import PACKAGES, REPOSITORY
+from tests.support.select import select_bytes
 
 pytestmark = pytest.mark.cluster
 
@@ -205,15 +206,7 @@ def test_a_small_store_survives_a_restart_and_a_lost_database(store, count, poli
     for key, body in BODIES.items():
         client.put_object(Bucket="first", Key=key, Body=body)
     client.put_object(Bucket="first", Key="rows.csv", Body=b"a,b\n")
-    selected = client.select_object_content(
-        Bucket="first",
-        Key="rows.csv",
-        Expression="SELECT _2 FROM S3Object",
-        ExpressionType="SQL",
-        InputSerialization={"CSV": {}},
-        OutputSerialization={"CSV": {}},
-    )
-    assert next(iter(selected["Payload"]))["Records"]["Payload"] == b"b\n"
+    assert select_bytes(client, "first", "rows.csv", "SELECT _2 FROM S3Object") == b"b\n"
     wait_for(lambda: promise in (store.home / "runner.log").read_text(), "the banner")
     wait_for(lambda: is_journaled(store), "the journal", tail=store.log_tail)
     assert store.interrupt() == 0
