@@ -1,3 +1,5 @@
+# Start Patroni with `python -m objstore_site.failover.patroni_main patroni FILE`.
+# Plain Patroni can promote a standby that lacks acknowledged commits.
 scope: objstore
 name: ${NAME}
 etcd3:

@@ -2,6 +2,7 @@
 
 This is a script, and imports nothing of objstore. Its arguments are `patroni` and the
 configuration file. The guards extend Patroni's internals, so its minor release is pinned.
+Operators of their own servers run it with `python -m`, so the module's name must stay.
 """
 
 from __future__ import annotations

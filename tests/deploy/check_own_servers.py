@@ -3,6 +3,7 @@
 import json
 import os
 import secrets
+import shlex
 import shutil
 import signal
 import subprocess
@@ -11,6 +12,7 @@ import tempfile
 from contextlib import ExitStack, suppress
 from pathlib import Path
 
+import psutil
 import pytest
 
 from objstore_site.embedded import programs
@@ -89,6 +91,16 @@ class Host:
     def roles(self):
         listed = self.run('patronictl -c "$DATA/patroni.yml" list -f json', check=False)
         return {one["Member"]: one["Role"] for one in json.loads(listed or "[]")}
+
+    def sql(self, statement, *, check=True):
+        url = '"postgresql://postgres:$PASSWORD@$ADDRESS/postgres"'
+        psql = f'"$POSTGRES_BIN/psql" -At {url} -c {shlex.quote(statement)}'
+        return self.run(psql, check=check).strip()
+
+    def wal_receiver(self):
+        pid = int((self.data / "postgresql" / "postmaster.pid").read_text().split()[0])
+        children = psutil.Process(pid).children()
+        return next(one for one in children if "walreceiver" in " ".join(one.cmdline()))
 
     def logs(self):
         return "".join(f"\n{log}\n{log.read_text()[-1200:]}" for log in self.data.glob("*.log"))
@@ -169,3 +181,27 @@ def test_the_page_gives_a_cluster_that_survives_its_primary(hosts):
     write = f"echo after | {aws} cp - s3://photos/after; echo done"
     wait_for(lambda: proxy.run(write, check=False), "a write", within_s=180, tail=proxy.logs)
     assert proxy.run(f"{aws} cp s3://photos/before -") == "before\n"
+
+
+def test_a_switchover_does_not_promote_a_standby_that_lacks_a_commit(hosts):
+    for host in hosts:
+        host.run(f"{FILL_IN}\n{START}")
+    wait_for_standbys(hosts[0])
+    roles = hosts[0].roles()
+    primary, slow, _ = sorted(hosts, key=lambda host: roles[host.name] != "Leader")
+
+    slow.wal_receiver().suspend()
+    # More than the sockets buffer, so that the commit cannot reach the stalled standby.
+    primary.sql("SELECT pg_logical_emit_message(true, '', repeat('x', 30000000))")
+    primary.sql("CREATE TABLE acknowledged AS SELECT 1")
+    switchover = f'patronictl -c "$DATA/patroni.yml" switchover --force --candidate {slow.name}'
+    primary.run(switchover, check=False)
+
+    def find_successor():
+        timeline = "SELECT left(pg_walfile_name(pg_current_wal_lsn()), 8)::int"
+        return next((host for host in hosts if host.sql(timeline, check=False) == "2"), None)
+
+    # The former primary can win the election too.
+    successor = wait_for(find_successor, "a successor", within_s=180, tail=slow.logs)
+    assert successor is not slow
+    assert successor.sql("TABLE acknowledged") == "1"
