@@ -35,6 +35,14 @@ def postmaster(host):
     return psutil.Process(int((Home(host.home).database / "postmaster.pid").read_text().split()[0]))
 
 
+def timeline(host):
+    """The timeline on which `host` commits, or 0 while it cannot."""
+    try:
+        return int(host.sql("SELECT left(pg_walfile_name(pg_current_wal_lsn()), 8)")[0][0], 16)
+    except psycopg.Error:
+        return 0
+
+
 @contextmanager
 def missing_a_commit(primary, standby, name):
     children = postmaster(standby).children()
@@ -51,29 +59,29 @@ def missing_a_commit(primary, standby, name):
 
 def test_a_switchover_that_names_it_promotes_another(cluster):
     primary = cluster.settled()
-    slow, fast = (host for host in cluster.hosts if host is not primary)
+    slow = next(host for host in cluster.hosts if host is not primary)
+    before = timeline(primary)
 
     def has_a_successor():
-        return (view := fast.view) and view.primary in (slow.name, fast.name)
+        return any(timeline(host) > before for host in cluster.hosts)
 
     with missing_a_commit(primary, slow, "switchover"):
         primary.command("cluster", "patronictl", "switchover", "--force", "--candidate", slow.name)
         wait_for(has_a_successor, "a successor", within_s=120, tail=cluster.log_tail)
 
-    assert cluster.settled() is fast
-    assert ("switchover",) in fast.sql("SELECT name FROM acknowledged")
+    successor = cluster.settled()  # the former primary can win the election too
+    assert successor is not slow
+    assert ("switchover",) in successor.sql("SELECT name FROM acknowledged")
 
 
 def test_a_paused_primary_resumes_after_a_switchover_that_names_it(cluster):
     primary = cluster.settled()
     slow = next(host for host in cluster.hosts if host is not primary)
-    timeline = "SELECT left(pg_walfile_name(pg_current_wal_lsn()), 8)"
-    before = primary.sql(timeline)
+    before = timeline(primary)
     primary.manage("cluster", "patronictl", "pause", "--wait")
 
     def has_resumed():
-        with suppress(psycopg.Error):
-            return primary.sql(timeline) > before
+        return timeline(primary) > before
 
     with missing_a_commit(primary, slow, "paused"):
         primary.command("cluster", "patronictl", "switchover", "--force", "--candidate", slow.name)
