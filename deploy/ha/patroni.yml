@@ -19,6 +19,8 @@ bootstrap:
     # A commit waits for either standby, and never for none.
     synchronous_mode: quorum
     synchronous_mode_strict: true
+    # After a failed rewind, a copy of an earlier timeline can have the highest LSN.
+    check_timeline: true
     # The quorum already decides who has every commit. The default of 1 MB could rule out both.
     maximum_lag_on_failover: 1073741824
     # Patroni drops the slots that it does not know. This one keeps WAL for objstore's backups.
@@ -42,6 +44,8 @@ postgresql:
   bin_dir: ${POSTGRES_BIN}
   data_dir: ${DATA}/postgresql
   pgpass: ${DATA}/pgpass
+  # With a slot, a clone's stream of WAL could confirm commits as if it were a standby.
+  basebackup: [no-slot]
   authentication:
     superuser: {username: postgres, password: "${PASSWORD}"}
     replication: {username: replicator, password: "${PASSWORD}"}

@@ -1,4 +1,4 @@
-"""Runs Patroni with two guards against promoting a standby that lacks acknowledged commits.
+"""Runs Patroni with guards against losing acknowledged commits in a failover.
 
 This is a script, and imports nothing of objstore. Its arguments are `patroni` and the
 configuration file. The guards extend Patroni's internals, so its minor release is pinned.
@@ -9,10 +9,10 @@ from __future__ import annotations
 
 import logging
 import sys
-from collections.abc import Iterator
+from collections.abc import Collection, Iterator
 
 import patroni.postgresql  # before `ha`, whose imports are otherwise circular
-from patroni import ha
+from patroni import global_config, ha
 from patroni.__main__ import main
 from patroni.collections import CaseInsensitiveSet
 from patroni.dcs import Member
@@ -30,6 +30,12 @@ class RecheckingSyncHandler(SyncHandler):
         if self._postgresql.synchronous_standby_names() != self._synchronous_standby_names:
             self._ready_replicas.clear()
         super()._handle_synchronous_standby_names_change()
+
+    def set_synchronous_standby_names(self, sync: Collection[str], num: int | None = None) -> None:
+        """In strict mode, a member that is promoted without voters still waits for a standby."""
+        if num == 0 and not sync:
+            num = global_config.min_synchronous_nodes
+        super().set_synchronous_standby_names(sync, num)
 
 
 class CatchUpResolver(QuorumStateResolver):
@@ -96,8 +102,10 @@ class VotingHa(ha.Ha):
         return [one for one in self.cluster.members if self.cluster.sync.matches(one.name)]
 
 
-if __name__ == "__main__":
+# As PID 1, Patroni runs in a child of `multiprocessing`, which may import this module afresh.
+if __name__ in ("__main__", "__mp_main__"):
     vars(patroni.postgresql).update(SyncHandler=RecheckingSyncHandler)
     vars(ha).update(QuorumStateResolver=CatchUpResolver, Ha=VotingHa)
+if __name__ == "__main__":
     del sys.argv[0]
     main()

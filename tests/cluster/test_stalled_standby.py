@@ -36,7 +36,7 @@ def postmaster(host):
 
 
 def timeline(host):
-    """The timeline on which `host` commits, or 0 while it cannot."""
+    """The primary's timeline, or 0 while `host` finds no primary."""
     try:
         return int(host.sql("SELECT left(pg_walfile_name(pg_current_wal_lsn()), 8)")[0][0], 16)
     except psycopg.Error:
@@ -63,7 +63,8 @@ def test_a_switchover_that_names_it_promotes_another(cluster):
     before = timeline(primary)
 
     def has_a_successor():
-        return any(timeline(host) > before for host in cluster.hosts)
+        # A promotion of `slow` would wait for its suspended WAL receiver.
+        return ((view := slow.view) and view.primary == slow.name) or timeline(slow) > before
 
     with missing_a_commit(primary, slow, "switchover"):
         primary.command("cluster", "patronictl", "switchover", "--force", "--candidate", slow.name)

@@ -97,9 +97,12 @@ class Host:
         psql = f'"$POSTGRES_BIN/psql" -At {url} -c {shlex.quote(statement)}'
         return self.run(psql, check=check).strip()
 
+    def postmaster(self):
+        pid = (self.data / "postgresql" / "postmaster.pid").read_text().split()[0]
+        return psutil.Process(int(pid))
+
     def wal_receiver(self):
-        pid = int((self.data / "postgresql" / "postmaster.pid").read_text().split()[0])
-        children = psutil.Process(pid).children()
+        children = self.postmaster().children()
         return next(one for one in children if "walreceiver" in " ".join(one.cmdline()))
 
     def logs(self):
@@ -183,25 +186,49 @@ def test_the_page_gives_a_cluster_that_survives_its_primary(hosts):
     assert proxy.run(f"{aws} cp s3://photos/before -") == "before\n"
 
 
-def test_a_switchover_does_not_promote_a_standby_that_lacks_a_commit(hosts):
+@pytest.fixture
+def members(hosts):
+    """The primary and its two standbys, without objstore."""
     for host in hosts:
-        host.run(f"{FILL_IN}\n{START}")
+        host.run(f'{FILL_IN}\n{START}\njobs -p %python > "$DATA/patroni.pid"')
     wait_for_standbys(hosts[0])
     roles = hosts[0].roles()
-    primary, slow, _ = sorted(hosts, key=lambda host: roles[host.name] != "Leader")
+    return sorted(hosts, key=lambda host: roles[host.name] != "Leader")
 
+
+def is_on_second_timeline(host):
+    timeline = "SELECT left(pg_walfile_name(pg_current_wal_lsn()), 8)::int"
+    return host.sql(timeline, check=False) == "2"
+
+
+def test_a_switchover_does_not_promote_a_standby_that_lacks_a_commit(members):
+    primary, slow, _ = members
     slow.wal_receiver().suspend()
     # More than the sockets buffer, so that the commit cannot reach the stalled standby.
     primary.sql("SELECT pg_logical_emit_message(true, '', repeat('x', 30000000))")
     primary.sql("CREATE TABLE acknowledged AS SELECT 1")
     switchover = f'patronictl -c "$DATA/patroni.yml" switchover --force --candidate {slow.name}'
-    primary.run(switchover, check=False)
+    answer = primary.run(f"{switchover} 2>&1 || true")
 
     def find_successor():
-        timeline = "SELECT left(pg_walfile_name(pg_current_wal_lsn()), 8)::int"
-        return next((host for host in hosts if host.sql(timeline, check=False) == "2"), None)
+        assert slow.roles().get(slow.name) != "Leader"
+        return next(filter(is_on_second_timeline, members), None)
 
     # The former primary can win the election too.
-    successor = wait_for(find_successor, "a successor", within_s=180, tail=slow.logs)
-    assert successor is not slow
+    successor = wait_for(find_successor, "a successor", within_s=180, tail=lambda: answer)
     assert successor.sql("TABLE acknowledged") == "1"
+
+
+def test_commits_wait_for_a_standby_after_the_only_running_member_has_crashed(members):
+    primary, *standbys = members
+    for host in standbys:
+        host.run('kill "$(cat "$DATA/patroni.pid")"')
+
+    def waits_for_any_standby():
+        return primary.sql("SHOW synchronous_standby_names") == "ANY 1 (*)"
+
+    wait_for(waits_for_any_standby, "the standbys' departure", within_s=60, tail=primary.logs)
+    primary.postmaster().send_signal(signal.SIGQUIT)
+    wait_for(lambda: is_on_second_timeline(primary), "a restart", within_s=120, tail=primary.logs)
+
+    assert waits_for_any_standby()

@@ -1,5 +1,7 @@
 """The primary `a` keeps a departed standby among the voters until another has caught up."""
 
+import subprocess
+import sys
 from unittest.mock import Mock
 
 import pytest
@@ -93,3 +95,29 @@ def test_the_primary_steps_down_only_if_enough_standbys_can_vote(
     primary.fetch_nodes_statuses = lambda members: [status(one) for one in members]
 
     assert primary.is_failover_possible() is expected
+
+
+@pytest.mark.parametrize(
+    ("is_strict", "number", "expected"),
+    [(True, 0, "ANY 1 (*)"), (False, 0, None), pytest.param(True, None, None, id="demotion")],
+)
+def test_a_strict_primary_without_voters_waits_for_any_standby(
+    monkeypatch, is_strict, number, expected
+):
+    settings = {"synchronous_mode": "quorum", "synchronous_mode_strict": is_strict}
+    monkeypatch.setattr(global_config, "_GlobalConfig__config", settings)
+    server = Mock()
+
+    RecheckingSyncHandler(server).set_synchronous_standby_names(set(), number)
+
+    server.config.set_synchronous_standby_names.assert_called_once_with(expected)
+
+
+def test_a_child_of_multiprocessing_has_the_guards():
+    program = (
+        "from multiprocessing import spawn;"
+        f"spawn.prepare({{'init_main_from_name': '{VotingHa.__module__}'}});"
+        "from patroni.ha import Ha; print(Ha.__name__)"
+    )
+
+    assert subprocess.check_output([sys.executable, "-c", program], text=True) == "VotingHa\n"
