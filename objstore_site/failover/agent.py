@@ -315,7 +315,11 @@ class Agent:
             await self._recloner.check(self._observation(primary))
         async with self._changing:
             if self.is_coordinator:
-                await self._finish_password_change()
+                try:
+                    await self._finish_password_change()
+                except InvalidRequest as error:
+                    # Its commit may wait for a standby until the coordinator shrinks the cluster.
+                    self._log_failure(error)
                 await succession.vouch(
                     self._etcd, self._keys or {}, self.site, self.roster, self._state.standbys
                 )

@@ -12,7 +12,7 @@ from msgspec.structs import replace as with_fields
 
 from objstore_core.base import key_files
 from objstore_core.base.config import preview
-from objstore_core.base.errors import ConfigurationError
+from objstore_core.base.errors import ConfigurationError, InvalidRequest
 from objstore_core.base.settings.sources import RawValue
 from objstore_site.discovery import own_home, responder
 from objstore_site.discovery.messages import State
@@ -273,6 +273,25 @@ def test_an_anchor_from_before_rotations_gives_its_database_the_last_password(
         asyncio.run(running._finish_password_change())
 
     agent.set_password.assert_awaited_once_with(site.postgres_sockets, "ef" * 24)
+
+
+def test_a_password_change_that_waits_for_a_standby_does_not_stop_the_coordinator(
+    hosts, monkeypatch
+):
+    hosts.view.primary, hosts.view.roster = "", with_fields(hosts.roster, anchor=hosts.name)
+    for config in (hosts.first, hosts.second):
+        roster.write(config.home, hosts.view.roster)
+    rotate(hosts.second, "cd" * 24)
+    monkeypatch.setattr(agent, "set_password", AsyncMock(side_effect=InvalidRequest("timed out")))
+    monkeypatch.setattr(agent.Agent, "is_coordinator", True)
+    site = Site.of(hosts.second)
+    running = agent.Agent(site, site.profile, Mock())
+    running._coordinate, running._recloner = AsyncMock(), AsyncMock()
+
+    for _ in range(2):
+        asyncio.run(running._act(None))
+
+    assert agent.set_password.await_count == running._coordinate.await_count == 2
 
 
 @pytest.mark.parametrize("is_roster_damaged", [False, True])
