@@ -1,8 +1,8 @@
 """Makes commits wait for a standby even while Patroni names none.
 
-In spite of `synchronous_mode_strict`, Patroni drops `synchronous_standby_names` when it promotes a
-member in quorum mode without voters, as after a crash of the primary while no standby streams. Its
-`postgresql.conf` includes `postgresql.base.conf`, so a setting there applies in just that case.
+Patroni's `postgresql.conf` includes `postgresql.base.conf`, so a setting there applies whenever
+Patroni drops `synchronous_standby_names`. It holds whatever Patroni's own settings are, so
+`succession.py` can rely on it.
 """
 
 from __future__ import annotations

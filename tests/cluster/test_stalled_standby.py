@@ -63,8 +63,8 @@ def test_a_switchover_that_names_it_promotes_another(cluster):
     before = timeline(primary)
 
     def has_a_successor():
-        # A promotion of `slow` would wait for its suspended WAL receiver.
-        return ((view := slow.view) and view.primary == slow.name) or timeline(slow) > before
+        # This times out if `slow` is chosen, since its promotion waits for its WAL receiver.
+        return timeline(slow) > before
 
     with missing_a_commit(primary, slow, "switchover"):
         primary.command("cluster", "patronictl", "switchover", "--force", "--candidate", slow.name)
