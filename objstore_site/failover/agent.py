@@ -315,15 +315,17 @@ class Agent:
             await self._recloner.check(self._observation(primary))
         async with self._changing:
             if self.is_coordinator:
+                keeps_anchor = False
                 try:
                     await self._finish_password_change()
                 except InvalidRequest as error:
                     # Its commit may wait for a standby until the coordinator shrinks the cluster.
                     self._log_failure(error)
+                    keeps_anchor = True  # since a rolled-back host retries only as the anchor
                 await succession.vouch(
                     self._etcd, self._keys or {}, self.site, self.roster, self._state.standbys
                 )
-                await self._coordinate()
+                await self._coordinate(keeps_anchor=keeps_anchor)
                 await self._update_defaults()
 
     def _observation(self, primary: Report | None) -> Observation:
@@ -352,7 +354,7 @@ class Agent:
             log.info("Updated Patroni's cluster-wide configuration: %s", patch)
         await self._etcd.swap(etcd.DEFAULTS, record.revision, json.dumps(wanted).encode())
 
-    async def _coordinate(self) -> None:
+    async def _coordinate(self, *, keeps_anchor: bool) -> None:
         keys = self._keys or {}
         stored = keys.get(etcd.ROSTER)
         now = Situation(
@@ -364,6 +366,8 @@ class Agent:
             knows_who_is_up=monotonic() - self._started_at > _LISTEN_FIRST_S,
         )
         wanted = replace(await self._coordinator.step(now), postgres_major=self.site.postgres_major)
+        if keeps_anchor and not wanted.anchor:
+            wanted = replace(wanted, anchor=self.roster.anchor)
         if wanted != self.roster or (self.roster.is_ha and stored is None):
             await self._publish(wanted)
 

@@ -1,8 +1,8 @@
 """Makes commits wait for a standby even while Patroni names none.
 
 Patroni's `postgresql.conf` includes `postgresql.base.conf`, so a setting there applies whenever
-Patroni drops `synchronous_standby_names`. It holds whatever Patroni's own settings are, so
-`succession.py` can rely on it.
+Patroni drops `synchronous_standby_names`. It depends neither on `synchronous_mode_strict` nor on
+`patroni_main.py`, so `succession.py` can rely on it.
 """
 
 from __future__ import annotations

@@ -275,23 +275,27 @@ def test_an_anchor_from_before_rotations_gives_its_database_the_last_password(
     agent.set_password.assert_awaited_once_with(site.postgres_sockets, "ef" * 24)
 
 
-def test_a_password_change_that_waits_for_a_standby_does_not_stop_the_coordinator(
-    hosts, monkeypatch
-):
+def test_the_coordinator_goes_on_but_keeps_the_anchor_until_the_password_is_set(hosts, monkeypatch):
     hosts.view.primary, hosts.view.roster = "", with_fields(hosts.roster, anchor=hosts.name)
     for config in (hosts.first, hosts.second):
         roster.write(config.home, hosts.view.roster)
     rotate(hosts.second, "cd" * 24)
-    monkeypatch.setattr(agent, "set_password", AsyncMock(side_effect=InvalidRequest("timed out")))
+    monkeypatch.setattr(
+        agent, "set_password", AsyncMock(side_effect=[InvalidRequest("slow"), None])
+    )
     monkeypatch.setattr(agent.Agent, "is_coordinator", True)
     site = Site.of(hosts.second)
     running = agent.Agent(site, site.profile, Mock())
-    running._coordinate, running._recloner = AsyncMock(), AsyncMock()
+    running._coordinator, running._recloner = AsyncMock(), AsyncMock()
+    running._coordinator.step.return_value = with_fields(running.roster, anchor="")
+    running._publish = AsyncMock(side_effect=lambda new: setattr(running, "roster", new))
 
-    for _ in range(2):
-        asyncio.run(running._act(None))
+    asyncio.run(running._act(None))
+    running._coordinator.step.assert_awaited_once()
+    assert running.roster.anchor == hosts.name
 
-    assert agent.set_password.await_count == running._coordinate.await_count == 2
+    asyncio.run(running._act(None))
+    assert (agent.set_password.await_count, running.roster.anchor) == (2, "")
 
 
 @pytest.mark.parametrize("is_roster_damaged", [False, True])
