@@ -304,7 +304,9 @@ class EmbeddedPostgres:
                 stderr=output,
                 start_new_session=True,
                 preexec_fn=privileges.becoming(
-                    account, [postgres, self.data / "x"], at_parents_death=signal.SIGINT
+                    account,
+                    [postgres, self.data / "x", self.sockets],
+                    at_parents_death=signal.SIGINT,
                 ),
                 pass_fds=[lock],
                 env=_environment(),

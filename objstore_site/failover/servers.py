@@ -405,6 +405,7 @@ class ClusterServers:
             Path(yaml.__file__),
             programs.postgresql(roster.postgres_major) / "postgres",
             site.home.database,
+            site.postgres_sockets,
             file,
         )
         starter = Program(

@@ -1,14 +1,21 @@
 """The primary `a` keeps a departed standby among the voters until another has caught up."""
 
+import os
 import subprocess
 import sys
 from unittest.mock import Mock
 
 import pytest
-from patroni import global_config
-from patroni.dcs import Cluster, ClusterConfig, Failover, Member, Status, SyncState
 
-from objstore_site.failover.patroni_main import CatchUpResolver, RecheckingSyncHandler, VotingHa
+# Importing Patroni changes the umask, which every other test would inherit.
+umask = os.umask(0o077)
+try:
+    from patroni import global_config
+    from patroni.dcs import Cluster, ClusterConfig, Failover, Member, Status, SyncState
+
+    from objstore_site.failover.patroni_main import CatchUpResolver, RecheckingSyncHandler, VotingHa
+finally:
+    os.umask(umask)
 
 
 def transitions(*, voters, sync, active, confirmed, leader="a"):
