@@ -6,7 +6,8 @@ x-host: &host
   pull_policy: never
   command: server http://objstore{1...4}/data{1...2}
   restart: unless-stopped
-  stop_grace_period: 90s
+  # When all hosts stop together, the last may wait for its worker, the journal and Patroni in turn.
+  stop_grace_period: 180s
   # PostgreSQL's parallel queries can exhaust the default of 64 MB.
   shm_size: 1gb
   environment:
