@@ -11,6 +11,7 @@ from pathlib import Path
 from objstore_site.embedded import programs
 
 SEGMENT_BYTES = 16 << 20
+_PAGE_BYTES = 8192
 UNKNOWN = (0, 0)
 SEGMENT_NAME = re.compile(r"[0-9A-F]{24}")
 # Magic number, flags, timeline and the page's own address.
@@ -36,6 +37,19 @@ def written_segments(data: Path) -> list[tuple[int, int]]:
     return sorted(found)
 
 
+def has_page_ending_at(data: Path, timeline: int, lsn: int) -> bool:
+    """A server flushes and streams whole pages, so its position can be inside a record."""
+    if lsn % _PAGE_BYTES:
+        return False
+    page = lsn - _PAGE_BYTES
+    name = f"{timeline:08X}{page >> 32:08X}{(page & 0xFFFFFFFF) // SEGMENT_BYTES:08X}"
+    with suppress(FileNotFoundError, struct.error), (data / "pg_wal" / name).open("rb") as segment:
+        segment.seek(page % SEGMENT_BYTES)
+        magic, _, _, address = _PAGE_HEADER.unpack(segment.read(_PAGE_HEADER.size))
+        return bool(magic and address == page)
+    return False
+
+
 def position(data: Path) -> tuple[int, int]:
     """The timeline and LSN that a server would reach by replaying all of this directory's WAL.
 
@@ -46,7 +60,7 @@ def position(data: Path) -> tuple[int, int]:
             return UNKNOWN
         binaries = programs.postgresql(int((data / "PG_VERSION").read_text()))
         # The control file lags behind by up to a checkpoint, so it is only a lower bound.
-        return max(_controlled_position(binaries, data), _last_record_end(binaries, data))
+        return max(_controlled_position(binaries, data), last_record_end(binaries, data))
     except (OSError, ValueError, RuntimeError, subprocess.TimeoutExpired):
         return UNKNOWN
 
@@ -56,7 +70,7 @@ def end_of_files(data: Path, major: int | None) -> tuple[int, int] | None:
     with suppress(OSError, RuntimeError, subprocess.TimeoutExpired):
         if major and not (data / "backup_label").exists():
             binaries = programs.postgresql(major)
-            return _last_record_end(binaries, data)
+            return last_record_end(binaries, data)
     return None
 
 
@@ -78,7 +92,8 @@ def _controlled_position(binaries: Path, data: Path) -> tuple[int, int]:
     return max(found)
 
 
-def _last_record_end(binaries: Path, data: Path) -> tuple[int, int]:
+def last_record_end(binaries: Path, data: Path) -> tuple[int, int]:
+    """Needs PostgreSQL 15 or later and the default segment size, or it returns `UNKNOWN`."""
     # The last segments may hold only the rest of a record that began in an earlier one.
     segments = written_segments(data)
     for timeline, start in reversed(segments):

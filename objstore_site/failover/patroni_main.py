@@ -1,8 +1,9 @@
 """Runs Patroni with guards against losing acknowledged commits in a failover.
 
-This is a script, and imports nothing of objstore. Its arguments are `patroni` and the
-configuration file. The guards extend Patroni's internals, so its minor release is pinned.
-Operators of their own servers run it with `python -m`, so the module's name must stay.
+The runner starts this as a script, which imports nothing of objstore. Its arguments are `patroni`
+and the configuration file. The guards extend Patroni's internals, so its minor release is pinned.
+Operators of their own servers run it with `python -m`, so the module's name must stay. They have
+no agent, so that form adds `rollback_guard.py`.
 """
 
 from __future__ import annotations
@@ -106,6 +107,10 @@ class VotingHa(ha.Ha):
 if __name__ in ("__main__", "__mp_main__"):
     vars(patroni.postgresql).update(SyncHandler=RecheckingSyncHandler)
     vars(ha).update(QuorumStateResolver=CatchUpResolver, Ha=VotingHa)
+    if __spec__:
+        from objstore_site.failover.rollback_guard import RollbackGuard
+
+        vars(ha).update(Ha=type("GuardedHa", (RollbackGuard, VotingHa), {}))
 if __name__ == "__main__":
     del sys.argv[0]
     main()

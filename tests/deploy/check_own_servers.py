@@ -21,6 +21,7 @@ from tests.support.local_store import SMALL, wait_for
 from tests.support.repository import REPOSITORY
 
 FILL_IN, START, CREATE, INIT, ARCHIVE = (one.code for one in examples("how-to/own-servers.md"))
+START_PATRONI = next(line for line in START.splitlines() if "patroni_main" in line)
 ADDRESSES = {f"HOST{number}": f"10.78.0.{number}" for number in (1, 2, 3)}
 NOBODY = 65534
 OBJSTORE = (
@@ -37,6 +38,20 @@ nginx -p "$DATA" -e nginx.log -c main.conf > /dev/null 2>&1
 
 def ip(command):
     return subprocess.check_output(["ip", *command.split()], text=True)
+
+
+def signal_all(processes, number):
+    for process in processes:
+        with suppress(psutil.NoSuchProcess):
+            process.send_signal(number)
+
+
+def crash_databases(*hosts):
+    """Like a power cut of these hosts, except that etcd keeps running."""
+    processes = [one for host in hosts for one in host.database_processes()]
+    signal_all(processes, signal.SIGSTOP)
+    signal_all(processes, signal.SIGKILL)
+    psutil.wait_procs(processes, timeout=30)
 
 
 class Host:
@@ -104,6 +119,25 @@ class Host:
     def wal_receiver(self):
         children = self.postmaster().children()
         return next(one for one in children if "walreceiver" in " ".join(one.cmdline()))
+
+    def start_patroni(self):
+        self.run(f'{START_PATRONI}\necho $! > "$DATA/patroni.pid"')
+
+    def database_processes(self):
+        patroni = psutil.Process(int((self.data / "patroni.pid").read_text()))
+        return [patroni, self.postmaster(), *self.postmaster().children()]
+
+    def take_snapshot(self):
+        frozen = self.database_processes()
+        signal_all(frozen, signal.SIGSTOP)
+        self.run('cp -a "$DATA/postgresql" "$DATA/snapshot"')
+        signal_all(frozen, signal.SIGCONT)
+
+    def reset_to_snapshot(self):
+        self.run('rm -r "$DATA/postgresql"; mv "$DATA/snapshot" "$DATA/postgresql"')
+
+    def has_logged(self, text):
+        return text in (self.data / "patroni.log").read_text()
 
     def logs(self):
         return "".join(f"\n{log}\n{log.read_text()[-1200:]}" for log in self.data.glob("*.log"))
@@ -201,6 +235,13 @@ def is_on_second_timeline(host):
     return host.sql(timeline, check=False) == "2"
 
 
+def wait_for_successor(hosts):
+    def find():
+        return next(filter(is_on_second_timeline, hosts), None)
+
+    return wait_for(find, "a successor", within_s=120, tail=hosts[0].logs)
+
+
 def test_a_switchover_does_not_promote_a_standby_that_lacks_a_commit(members):
     primary, slow, _ = members
     slow.wal_receiver().suspend()
@@ -232,3 +273,40 @@ def test_commits_wait_for_a_standby_after_the_only_running_member_has_crashed(me
     wait_for(lambda: is_on_second_timeline(primary), "a restart", within_s=120, tail=primary.logs)
 
     assert waits_for_any_standby()
+
+
+def test_a_primary_that_was_reset_to_a_snapshot_waits_for_a_successor(members):
+    primary, *standbys = members
+    primary.take_snapshot()
+    primary.sql("CREATE TABLE acknowledged AS SELECT 1")
+    crash_databases(*members)
+    primary.reset_to_snapshot()
+
+    def has_decided():
+        return primary.has_logged("not starting PostgreSQL") or is_on_second_timeline(primary)
+
+    primary.start_patroni()
+    wait_for(has_decided, "the primary's start", within_s=120, tail=primary.logs)
+    for host in standbys:
+        host.start_patroni()
+    successor = wait_for_successor(members)
+
+    assert successor.sql("TABLE acknowledged") == "1"
+    wait_for(
+        lambda: primary.sql("TABLE acknowledged", check=False) == "1",
+        "the former primary's return",
+        within_s=120,
+        tail=primary.logs,
+    )
+
+
+def test_a_crashed_primary_starts_again_with_one_standby(members):
+    primary, standby, _ = members
+    primary.sql("CREATE TABLE acknowledged AS SELECT 1")
+    crash_databases(*members)
+
+    primary.start_patroni()
+    standby.start_patroni()
+    successor = wait_for_successor([primary, standby])
+
+    assert successor.sql("INSERT INTO acknowledged TABLE acknowledged") == "INSERT 0 1"

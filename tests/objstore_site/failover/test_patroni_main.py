@@ -124,7 +124,9 @@ def test_a_child_of_multiprocessing_has_the_guards():
     program = (
         "from multiprocessing import spawn;"
         f"spawn.prepare({{'init_main_from_name': '{VotingHa.__module__}'}});"
-        "from patroni.ha import Ha; print(Ha.__name__)"
+        "from patroni.ha import Ha; print(*(one.__name__ for one in Ha.__bases__))"
     )
 
-    assert subprocess.check_output([sys.executable, "-c", program], text=True) == "VotingHa\n"
+    bases = subprocess.check_output([sys.executable, "-c", program], text=True)
+
+    assert bases.split() == ["RollbackGuard", "VotingHa"]

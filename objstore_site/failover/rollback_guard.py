@@ -1,0 +1,96 @@
+"""Keeps Patroni from promoting a primary whose data directory was reset to a snapshot.
+
+Patroni trusts the last primary, and the standbys would be rewound to its state. This guard is for
+operators' own servers. In a built-in cluster, the agent applies `succession.would_lose_commits`.
+"""
+
+from __future__ import annotations
+
+import logging
+import shutil
+from pathlib import Path
+from time import monotonic
+
+from patroni.ha import Ha
+
+from objstore_site.embedded import wal
+
+log = logging.getLogger("patroni.ha")
+
+# Limited, because standbys that lost their data cannot answer until they have cloned this member.
+_WAIT_FOR_STANDBY_S = 60
+
+
+class RollbackGuard(Ha):
+    """Checks the WAL before crash recovery, which ends a segment so that the copy seems ahead."""
+
+    _waiting_since: float | None = None
+
+    def recover(self) -> str:
+        if reason := self._reason_to_stay_down():
+            self.watchdog.disable()
+            return f"not starting PostgreSQL, because {reason}"
+        self._waiting_since = None
+        return super().recover()
+
+    def _handle_crash_recovery(self) -> str | None:
+        """A copy that ends before its timeline did can simply follow the primary.
+
+        Recovery in single-user mode would make it diverge at a point that pg_rewind does not know.
+        """
+        timeline, end = self._position(Path(self.state_handler.data_dir))
+        history = self.cluster.history.lines if self.cluster.history else []
+        if any(line[0] == timeline and line[1] > end for line in history):
+            return None
+        return super()._handle_crash_recovery()
+
+    def _reason_to_stay_down(self) -> str | None:
+        cluster, server = self.cluster, self.state_handler
+        data = Path(server.data_dir)
+        is_standby = (data / "standby.signal").exists()
+        last_leader = cluster.sync.leader if cluster.is_unlocked() else cluster.leader_name
+        is_trusted = last_leader == server.name
+        if is_standby and not is_trusted:
+            return None
+        timeline, end = self._position(data)
+        if not timeline:
+            log.warning("Cannot read the WAL, so a reset to a snapshot would go unnoticed")
+            return None
+        latest = max(cluster.timeline, 1)
+        if timeline < latest and is_trusted:
+            return self._resign(f"the cluster has reached timeline {latest}")
+        # `check_timeline` keeps a copy of an earlier timeline from winning an election.
+        if timeline < latest or is_standby:
+            return None
+        return self._compare_positions(data, timeline, end, is_latest=timeline == latest)
+
+    def _compare_positions(
+        self, data: Path, timeline: int, end: int, *, is_latest: bool
+    ) -> str | None:
+        cluster, server = self.cluster, self.state_handler
+
+        def lacks(lsn: int) -> bool:
+            return lsn > end and not wal.has_page_ending_at(data, timeline, lsn)
+
+        # The leader records its flushed position in every cycle, before it records a new timeline.
+        if is_latest and lacks(cluster.status.last_lsn):
+            return self._resign("it lacks WAL that the last primary had written")
+        others = [one for one in cluster.members if one.name != server.name and one.api_url]
+        answers = [one for one in self.fetch_nodes_statuses(others) if one.reachable]
+        for one in answers:
+            if (one.timeline or timeline) == timeline and lacks(one.wal_position):
+                return self._resign(f"it lacks WAL that {one.member.name} has")
+        if answers or not cluster.sync.voters:
+            return None
+        self._waiting_since = self._waiting_since or monotonic()
+        is_waiting = monotonic() - self._waiting_since < _WAIT_FOR_STANDBY_S
+        return "no standby has reported its position yet" if is_waiting else None
+
+    def _position(self, data: Path) -> tuple[int, int]:
+        program = shutil.which(self.state_handler.pgcommand("pg_waldump"))
+        return wal.last_record_end(Path(program).parent, data) if program else wal.UNKNOWN
+
+    def _resign(self, evidence: str) -> str:
+        if self.has_lock(False):
+            self.release_leader_key_voluntarily()
+        return f"this copy is outdated: {evidence}. It starts once another member is the primary."

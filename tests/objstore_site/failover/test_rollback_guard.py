@@ -1,0 +1,117 @@
+"""Whether `a` starts its PostgreSQL, whose WAL ends at `END` of timeline 2."""
+
+import json
+import os
+import struct
+from unittest.mock import Mock
+
+import pytest
+
+# Importing Patroni changes the umask, which every other test would inherit.
+umask = os.umask(0o077)
+try:
+    import patroni.postgresql  # noqa: F401 - before `ha`, whose imports are otherwise circular
+    from patroni.dcs import Cluster, Leader, Member, Status, SyncState, TimelineHistory
+    from patroni.ha import Ha
+
+    from objstore_site.failover import rollback_guard
+finally:
+    os.umask(umask)
+
+PAGE = 8192
+END = 3 * PAGE + 40
+
+
+@pytest.fixture
+def member(tmp_path, monkeypatch):
+    monkeypatch.setattr(Ha, "recover", lambda self: "started")
+    (tmp_path / "pg_wal").mkdir()
+    # The fifth page is left over from the file's earlier use.
+    addresses = [0, PAGE, 2 * PAGE, 3 * PAGE, 1 << 30]
+    pages = [struct.pack("=HHIQ", 0xD113, 0, 2, one).ljust(PAGE, b"\0") for one in addresses]
+    (tmp_path / "pg_wal" / f"{2:08X}{0:016X}").write_bytes(b"".join(pages))
+
+    def make(*, lease="a", last="a", timeline=2, recorded=END, b=END, voters="b,c", standby=False):
+        if standby:
+            (tmp_path / "standby.signal").touch()
+        members = {name: Member(1, name, 1, {"api_url": name}) for name in "abc"}
+        history = [[ended, recorded, "no recovery target specified"] for ended in range(1, timeline)]
+        guard = rollback_guard.RollbackGuard.__new__(rollback_guard.RollbackGuard)
+        guard.cluster = Cluster(
+            "1",
+            None,
+            Leader(1, 1, members[lease]) if lease else None,
+            Status(recorded, None, []),
+            list(members.values()),
+            None,
+            SyncState(1, last, voters, 1),
+            TimelineHistory.from_node(1, json.dumps(history)),
+            None,
+        )
+        guard.state_handler, guard.watchdog = Mock(data_dir=str(tmp_path)), Mock()
+        guard.state_handler.name = "a"
+        guard.release_leader_key_voluntarily = Mock()
+        guard._position = lambda data: (2, END)
+        guard.fetch_nodes_statuses = lambda others: [
+            Mock(member=one, reachable=bool(b) and one.name == "b", timeline=2, wal_position=b)
+            for one in others
+        ]
+        return guard
+
+    return make
+
+
+@pytest.mark.parametrize(
+    "state",
+    [
+        pytest.param({}, id="an ordinary crash"),
+        pytest.param({"recorded": 4 * PAGE, "b": 4 * PAGE}, id="a crash inside a record"),
+        pytest.param({"timeline": 1, "recorded": END + 8}, id="a crash just after its promotion"),
+        pytest.param({"standby": True, "recorded": END + 8}, id="a crash before its promotion"),
+        pytest.param({"b": 0, "voters": None}, id="no standby was streaming"),
+        pytest.param({"lease": "b", "last": "b", "timeline": 3, "b": END + 8}, id="a successor"),
+        pytest.param({"lease": "", "last": "b", "standby": True, "b": END + 8}, id="a standby"),
+    ],
+)
+def test_a_copy_that_cannot_undo_commits_starts(member, state):
+    guard = member(**state)
+
+    assert guard.recover() == "started"
+    guard.release_leader_key_voluntarily.assert_not_called()
+
+
+@pytest.mark.parametrize("lease", ["a", ""])
+@pytest.mark.parametrize(
+    "state",
+    [
+        pytest.param({"recorded": END + 8, "b": 0}, id="etcd knows of later WAL"),
+        pytest.param({"b": END + 8}, id="a standby has later WAL"),
+        pytest.param({"b": 5 * PAGE}, id="up to the end of a page"),
+        pytest.param({"timeline": 3, "standby": True}, id="it was promoted after the snapshot"),
+    ],
+)
+def test_an_outdated_copy_gives_up_its_lease_and_stays_down(member, lease, state):
+    guard = member(lease=lease, **state)
+
+    assert "this copy is outdated" in guard.recover()
+    assert guard.release_leader_key_voluntarily.called == bool(lease)
+
+
+def test_the_primary_waits_a_minute_for_a_standby_to_answer(member, monkeypatch):
+    guard, answers = member(b=0), []
+
+    for now in (1000, 1059, 1061):
+        monkeypatch.setattr(rollback_guard, "monotonic", lambda now=now: now)
+        answers.append(guard.recover())
+
+    assert ["no standby has reported" in one for one in answers] == [True, True, False]
+    assert answers[-1] == "started"
+
+
+@pytest.mark.parametrize(("fork", "expected"), [(END + 8, None), (END - 8, "single-user mode")])
+def test_only_a_copy_that_has_diverged_is_prepared_for_a_rewind(
+    member, monkeypatch, fork, expected
+):
+    monkeypatch.setattr(Ha, "_handle_crash_recovery", lambda self: "single-user mode")
+
+    assert member(lease="b", timeline=3, recorded=fork)._handle_crash_recovery() == expected
