@@ -78,7 +78,8 @@ class RollbackGuard(Ha):
         others = [one for one in cluster.members if one.name != server.name and one.api_url]
         answers = [one for one in self.fetch_nodes_statuses(others) if one.reachable]
         for one in answers:
-            if (one.timeline or timeline) == timeline and lacks(one.wal_position):
+            theirs = one.timeline or timeline
+            if theirs > timeline or (theirs == timeline and lacks(one.wal_position)):
                 return self._resign(f"it lacks WAL that {one.member.name} has")
         if answers or not cluster.sync.voters:
             return None

@@ -31,11 +31,15 @@ def member(tmp_path, monkeypatch):
     pages = [struct.pack("=HHIQ", 0xD113, 0, 2, one).ljust(PAGE, b"\0") for one in addresses]
     (tmp_path / "pg_wal" / f"{2:08X}{0:016X}").write_bytes(b"".join(pages))
 
-    def make(*, lease="a", last="a", timeline=2, recorded=END, b=END, voters="b,c", standby=False):
+    def make(
+        *, lease="a", last="a", timeline=2, recorded=END, b=END, b_on=2, voters="b,c", standby=False
+    ):
         if standby:
             (tmp_path / "standby.signal").touch()
         members = {name: Member(1, name, 1, {"api_url": name}) for name in "abc"}
-        history = [[ended, recorded, "no recovery target specified"] for ended in range(1, timeline)]
+        history = [
+            [ended, recorded, "no recovery target specified"] for ended in range(1, timeline)
+        ]
         guard = rollback_guard.RollbackGuard.__new__(rollback_guard.RollbackGuard)
         guard.cluster = Cluster(
             "1",
@@ -53,7 +57,7 @@ def member(tmp_path, monkeypatch):
         guard.release_leader_key_voluntarily = Mock()
         guard._position = lambda data: (2, END)
         guard.fetch_nodes_statuses = lambda others: [
-            Mock(member=one, reachable=bool(b) and one.name == "b", timeline=2, wal_position=b)
+            Mock(member=one, reachable=bool(b) and one.name == "b", timeline=b_on, wal_position=b)
             for one in others
         ]
         return guard
@@ -86,6 +90,7 @@ def test_a_copy_that_cannot_undo_commits_starts(member, state):
     [
         pytest.param({"recorded": END + 8, "b": 0}, id="etcd knows of later WAL"),
         pytest.param({"b": END + 8}, id="a standby has later WAL"),
+        pytest.param({"b_on": 3}, id="a promotion that etcd does not know yet"),
         pytest.param({"b": 5 * PAGE}, id="up to the end of a page"),
         pytest.param({"timeline": 3, "standby": True}, id="it was promoted after the snapshot"),
     ],
