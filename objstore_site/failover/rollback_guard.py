@@ -10,6 +10,7 @@ import logging
 import shutil
 from pathlib import Path
 from time import monotonic
+from typing import Any
 
 from patroni.ha import Ha
 
@@ -25,13 +26,21 @@ class RollbackGuard(Ha):
     """Checks the WAL before crash recovery, which ends a segment so that the copy seems ahead."""
 
     _waiting_since: float | None = None
+    _refusal: str | None = None
 
     def recover(self) -> str:
         if reason := self._reason_to_stay_down():
             self.watchdog.disable()
-            return f"not starting PostgreSQL, because {reason}"
-        self._waiting_since = None
+            self._refusal = f"not starting PostgreSQL, because {reason}"
+            return self._refusal
+        self._waiting_since = self._refusal = None
         return super().recover()
+
+    def restart(self, restart_data: dict[str, Any], run_async: bool = False) -> tuple[bool, str]:
+        """`patronictl restart` would start a stopped copy as a primary, without `recover`."""
+        if (refusal := self._refusal) and not self.state_handler.is_running():
+            return False, refusal
+        return super().restart(restart_data, run_async)
 
     def _handle_crash_recovery(self) -> str | None:
         """A copy that ends before its timeline did can simply follow the primary.
@@ -81,7 +90,8 @@ class RollbackGuard(Ha):
             theirs = one.timeline or timeline
             if theirs > timeline or (theirs == timeline and lacks(one.wal_position)):
                 return self._resign(f"it lacks WAL that {one.member.name} has")
-        if answers or not cluster.sync.voters:
+        # Patroni asks again after crash recovery, which the wait has preceded.
+        if answers or not cluster.sync.voters or self._crash_recovery_started:
             return None
         self._waiting_since = self._waiting_since or monotonic()
         is_waiting = monotonic() - self._waiting_since < _WAIT_FOR_STANDBY_S

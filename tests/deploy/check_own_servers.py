@@ -287,6 +287,8 @@ def test_a_primary_that_was_reset_to_a_snapshot_waits_for_a_successor(members):
 
     primary.start_patroni()
     wait_for(has_decided, "the primary's start", within_s=120, tail=primary.logs)
+    restart = 'patronictl -c "$DATA/patroni.yml" restart --force objstore "$NAME"'
+    assert "not starting PostgreSQL" in primary.run(restart)
     for host in standbys:
         host.start_patroni()
     successor = wait_for_successor(members)

@@ -25,6 +25,7 @@ END = 3 * PAGE + 40
 @pytest.fixture
 def member(tmp_path, monkeypatch):
     monkeypatch.setattr(Ha, "recover", lambda self: "started")
+    monkeypatch.setattr(Ha, "restart", lambda self, *_: (True, "restarted"))
     (tmp_path / "pg_wal").mkdir()
     # The fifth page is left over from the file's earlier use.
     addresses = [0, PAGE, 2 * PAGE, 3 * PAGE, 1 << 30]
@@ -54,6 +55,8 @@ def member(tmp_path, monkeypatch):
         )
         guard.state_handler, guard.watchdog = Mock(data_dir=str(tmp_path)), Mock()
         guard.state_handler.name = "a"
+        guard.state_handler.is_running.return_value = False
+        guard._crash_recovery_started = 0
         guard.release_leader_key_voluntarily = Mock()
         guard._position = lambda data: (2, END)
         guard.fetch_nodes_statuses = lambda others: [
@@ -111,6 +114,26 @@ def test_the_primary_waits_a_minute_for_a_standby_to_answer(member, monkeypatch)
 
     assert ["no standby has reported" in one for one in answers] == [True, True, False]
     assert answers[-1] == "started"
+    guard._crash_recovery_started = 1061
+    assert guard.recover() == "started"
+
+
+def test_a_restart_is_refused_while_the_copy_must_stay_down(member):
+    guard = member(b=END + 8)
+    refusal = guard.recover()
+    assert guard.restart({}) == (False, refusal)
+
+    guard.cluster = member(lease="b", last="b", timeline=3).cluster
+    guard.recover()
+    assert guard.restart({}) == (True, "restarted")
+
+
+def test_a_copy_that_was_started_by_hand_can_be_restarted(member):
+    guard = member(b=END + 8)
+    guard.recover()
+    guard.state_handler.is_running.return_value = True
+
+    assert guard.restart({}) == (True, "restarted")
 
 
 @pytest.mark.parametrize(("fork", "expected"), [(END + 8, None), (END - 8, "single-user mode")])
