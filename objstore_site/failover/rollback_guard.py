@@ -8,6 +8,7 @@ from __future__ import annotations
 
 import logging
 import shutil
+from collections.abc import Callable
 from pathlib import Path
 from time import monotonic
 from typing import Any
@@ -18,7 +19,7 @@ from objstore_site.embedded import wal
 
 log = logging.getLogger("patroni.ha")
 
-# Limited, because standbys that lost their data cannot answer until they have cloned this member.
+# Limited, because a standby may be gone, or unable to answer until it has cloned this member.
 _WAIT_FOR_STANDBY_S = 60
 
 
@@ -69,33 +70,33 @@ class RollbackGuard(Ha):
         if timeline < latest and is_trusted:
             return self._resign(f"the cluster has reached timeline {latest}")
         # `check_timeline` keeps a copy of an earlier timeline from winning an election.
-        if timeline < latest or is_standby:
+        if timeline < latest:
             return None
-        return self._compare_positions(data, timeline, end, is_latest=timeline == latest)
-
-    def _compare_positions(
-        self, data: Path, timeline: int, end: int, *, is_latest: bool
-    ) -> str | None:
-        cluster, server = self.cluster, self.state_handler
 
         def lacks(lsn: int) -> bool:
-            return lsn > end and not wal.has_page_ending_at(data, timeline, lsn)
+            """A standby may lack WAL of its own timeline, since it needs votes to be promoted."""
+            return not is_standby and lsn > end and not wal.has_page_ending_at(data, timeline, lsn)
 
         # The leader records its flushed position in every cycle, before it records a new timeline.
-        if is_latest and lacks(cluster.status.last_lsn):
+        if timeline == latest and lacks(cluster.status.last_lsn):
             return self._resign("it lacks WAL that the last primary had written")
+        return self._ask_standbys(timeline, lacks)
+
+    def _ask_standbys(self, timeline: int, lacks: Callable[[int], bool]) -> str | None:
+        cluster, server = self.cluster, self.state_handler
         others = [one for one in cluster.members if one.name != server.name and one.api_url]
         answers = [one for one in self.fetch_nodes_statuses(others) if one.reachable]
         for one in answers:
             theirs = one.timeline or timeline
             if theirs > timeline or (theirs == timeline and lacks(one.wal_position)):
                 return self._resign(f"it lacks WAL that {one.member.name} has")
+        silent = set(cluster.sync.voters) - {server.name, *(one.member.name for one in answers)}
         # Patroni asks again after crash recovery, which the wait has preceded.
-        if answers or not cluster.sync.voters or self._crash_recovery_started:
+        if not silent or self._crash_recovery_started:
             return None
         self._waiting_since = self._waiting_since or monotonic()
         is_waiting = monotonic() - self._waiting_since < _WAIT_FOR_STANDBY_S
-        return "no standby has reported its position yet" if is_waiting else None
+        return f"it has no position from {' and '.join(sorted(silent))} yet" if is_waiting else None
 
     def _position(self, data: Path) -> tuple[int, int]:
         program = shutil.which(self.state_handler.pgcommand("pg_waldump"))

@@ -239,7 +239,7 @@ def wait_for_successor(hosts):
     def find():
         return next(filter(is_on_second_timeline, hosts), None)
 
-    return wait_for(find, "a successor", within_s=120, tail=hosts[0].logs)
+    return wait_for(find, "a successor", within_s=180, tail=hosts[0].logs)
 
 
 def test_a_switchover_does_not_promote_a_standby_that_lacks_a_commit(members):

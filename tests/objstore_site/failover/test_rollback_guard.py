@@ -33,7 +33,7 @@ def member(tmp_path, monkeypatch):
     (tmp_path / "pg_wal" / f"{2:08X}{0:016X}").write_bytes(b"".join(pages))
 
     def make(
-        *, lease="a", last="a", timeline=2, recorded=END, b=END, b_on=2, voters="b,c", standby=False
+        *, lease="a", last="a", timeline=2, recorded=END, b=END, b_on=2, voters="b", standby=False
     ):
         if standby:
             (tmp_path / "standby.signal").touch()
@@ -94,6 +94,7 @@ def test_a_copy_that_cannot_undo_commits_starts(member, state):
         pytest.param({"recorded": END + 8, "b": 0}, id="etcd knows of later WAL"),
         pytest.param({"b": END + 8}, id="a standby has later WAL"),
         pytest.param({"b_on": 3}, id="a promotion that etcd does not know yet"),
+        pytest.param({"b_on": 3, "standby": True}, id="its own such promotion"),
         pytest.param({"b": 5 * PAGE}, id="up to the end of a page"),
         pytest.param({"timeline": 3, "standby": True}, id="it was promoted after the snapshot"),
     ],
@@ -105,14 +106,14 @@ def test_an_outdated_copy_gives_up_its_lease_and_stays_down(member, lease, state
     assert guard.release_leader_key_voluntarily.called == bool(lease)
 
 
-def test_the_primary_waits_a_minute_for_a_standby_to_answer(member, monkeypatch):
-    guard, answers = member(b=0), []
+def test_the_primary_waits_a_minute_for_every_voter_to_answer(member, monkeypatch):
+    guard, answers = member(voters="b,c"), []
 
     for now in (1000, 1059, 1061):
         monkeypatch.setattr(rollback_guard, "monotonic", lambda now=now: now)
         answers.append(guard.recover())
 
-    assert ["no standby has reported" in one for one in answers] == [True, True, False]
+    assert ["no position from c yet" in one for one in answers] == [True, True, False]
     assert answers[-1] == "started"
     guard._crash_recovery_started = 1061
     assert guard.recover() == "started"
