@@ -14,6 +14,7 @@ from time import monotonic
 from typing import Any
 
 from patroni.ha import Ha
+from patroni.postgresql.misc import PostgresqlState
 
 from objstore_site.embedded import wal
 
@@ -29,9 +30,18 @@ class RollbackGuard(Ha):
     _waiting_since: float | None = None
     _refusal: str | None = None
 
+    def run_cycle(self) -> str:
+        result = super().run_cycle()
+        if self.state_handler.state == PostgresqlState.RUNNING:
+            self._waiting_since = self._refusal = None
+        return result
+
     def recover(self) -> str:
         if reason := self._reason_to_stay_down():
             self.watchdog.disable()
+            # The others may be able to elect a successor meanwhile.
+            if self.has_lock(False):
+                self.release_leader_key_voluntarily()
             self._refusal = f"not starting PostgreSQL, because {reason}"
             return self._refusal
         self._waiting_since = self._refusal = None
@@ -39,7 +49,7 @@ class RollbackGuard(Ha):
 
     def restart(self, restart_data: dict[str, Any], run_async: bool = False) -> tuple[bool, str]:
         """`patronictl restart` would start a stopped copy as a primary, without `recover`."""
-        if (refusal := self._refusal) and not self.state_handler.is_running():
+        if (refusal := self._refusal) and not self.is_paused():
             return False, refusal
         return super().restart(restart_data, run_async)
 
@@ -60,7 +70,8 @@ class RollbackGuard(Ha):
         is_standby = (data / "standby.signal").exists()
         last_leader = cluster.sync.leader if cluster.is_unlocked() else cluster.leader_name
         is_trusted = last_leader == server.name
-        if is_standby and not is_trusted:
+        # A rewind or a clone leaves `backup_label`, and gets `standby.signal` only at its start.
+        if (is_standby or (data / "backup_label").exists()) and not is_trusted:
             return None
         timeline, end = self._position(data)
         if not timeline:
@@ -68,7 +79,7 @@ class RollbackGuard(Ha):
             return None
         latest = max(cluster.timeline, 1)
         if timeline < latest and is_trusted:
-            return self._resign(f"the cluster has reached timeline {latest}")
+            return _outdated(f"the cluster has reached timeline {latest}")
         # `check_timeline` keeps a copy of an earlier timeline from winning an election.
         if timeline < latest:
             return None
@@ -79,7 +90,7 @@ class RollbackGuard(Ha):
 
         # The leader records its flushed position in every cycle, before it records a new timeline.
         if timeline == latest and lacks(cluster.status.last_lsn):
-            return self._resign("it lacks WAL that the last primary had written")
+            return _outdated("it lacks WAL that the last primary had written")
         return self._ask_standbys(timeline, lacks)
 
     def _ask_standbys(self, timeline: int, lacks: Callable[[int], bool]) -> str | None:
@@ -89,7 +100,7 @@ class RollbackGuard(Ha):
         for one in answers:
             theirs = one.timeline or timeline
             if theirs > timeline or (theirs == timeline and lacks(one.wal_position)):
-                return self._resign(f"it lacks WAL that {one.member.name} has")
+                return _outdated(f"it lacks WAL that {one.member.name} has")
         silent = set(cluster.sync.voters) - {server.name, *(one.member.name for one in answers)}
         # Patroni asks again after crash recovery, which the wait has preceded.
         if not silent or self._crash_recovery_started:
@@ -102,7 +113,6 @@ class RollbackGuard(Ha):
         program = shutil.which(self.state_handler.pgcommand("pg_waldump"))
         return wal.last_record_end(Path(program).parent, data) if program else wal.UNKNOWN
 
-    def _resign(self, evidence: str) -> str:
-        if self.has_lock(False):
-            self.release_leader_key_voluntarily()
-        return f"this copy is outdated: {evidence}. It starts once another member is the primary."
+
+def _outdated(evidence: str) -> str:
+    return f"this copy is outdated: {evidence}. It starts once another member is the primary."

@@ -312,3 +312,24 @@ def test_a_crashed_primary_starts_again_with_one_standby(members):
     successor = wait_for_successor([primary, standby])
 
     assert successor.sql("INSERT INTO acknowledged TABLE acknowledged") == "INSERT 0 1"
+
+
+def test_a_former_primary_is_rewound_and_returns_while_the_cluster_takes_writes(members):
+    primary, *standbys = members
+    crash_databases(primary)
+    successor = wait_for_successor(standbys)
+    successor.sql("CREATE TABLE later AS SELECT 1; CREATE TABLE busy ()")
+    url = '"postgresql://postgres:$PASSWORD@$ADDRESS/postgres"'
+    writes = "echo 'INSERT INTO busy SELECT \\watch 0.01'"
+    successor.run(f'({writes} | "$POSTGRES_BIN/psql" {url}) > /dev/null 2>&1 &')
+
+    primary.start_patroni()
+
+    wait_for(
+        lambda: primary.sql("TABLE later", check=False) == "1",
+        "the former primary's return",
+        within_s=120,
+        tail=primary.logs,
+    )
+    assert primary.has_logged("pg_rewind exit code=0")
+    assert int(primary.sql("SELECT count(*) FROM busy")) > 1

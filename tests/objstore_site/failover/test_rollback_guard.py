@@ -55,7 +55,7 @@ def member(tmp_path, monkeypatch):
         )
         guard.state_handler, guard.watchdog = Mock(data_dir=str(tmp_path)), Mock()
         guard.state_handler.name = "a"
-        guard.state_handler.is_running.return_value = False
+        guard.is_paused = lambda: False
         guard._crash_recovery_started = 0
         guard.release_leader_key_voluntarily = Mock()
         guard._position = lambda data: (2, END)
@@ -115,6 +115,7 @@ def test_the_primary_waits_a_minute_for_every_voter_to_answer(member, monkeypatc
 
     assert ["no position from c yet" in one for one in answers] == [True, True, False]
     assert answers[-1] == "started"
+    guard.release_leader_key_voluntarily.assert_called()
     guard._crash_recovery_started = 1061
     assert guard.recover() == "started"
 
@@ -129,12 +130,30 @@ def test_a_restart_is_refused_while_the_copy_must_stay_down(member):
     assert guard.restart({}) == (True, "restarted")
 
 
-def test_a_copy_that_was_started_by_hand_can_be_restarted(member):
+def test_a_copy_that_was_started_by_hand_can_be_restarted(member, monkeypatch):
+    monkeypatch.setattr(Ha, "run_cycle", lambda self: "no action")
     guard = member(b=END + 8)
     guard.recover()
-    guard.state_handler.is_running.return_value = True
+    guard.state_handler.state = rollback_guard.PostgresqlState.RUNNING
+    guard.run_cycle()
 
     assert guard.restart({}) == (True, "restarted")
+
+
+def test_the_operator_of_a_paused_cluster_can_start_any_copy(member):
+    guard = member(voters="b,c")
+    guard.recover()
+    guard.is_paused = lambda: True
+
+    assert guard.restart({}) == (True, "restarted")
+
+
+@pytest.mark.parametrize(("leader", "starts"), [("b", True), ("a", False)])
+def test_a_rewound_or_cloned_copy_starts_only_as_a_standby(member, tmp_path, leader, starts):
+    (tmp_path / "backup_label").touch()
+    guard = member(lease=leader, last=leader, recorded=END + 8)
+
+    assert (guard.recover() == "started") is starts
 
 
 @pytest.mark.parametrize(("fork", "expected"), [(END + 8, None), (END - 8, "single-user mode")])
