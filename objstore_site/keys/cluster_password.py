@@ -204,9 +204,13 @@ def _unrest(config: Config) -> str:
         return "The database has no primary."
     if not _has_final_members(roster, reports):
         return "The members are still changing."
+    # A stalled standby still reports that it streams.
+    served = {
+        one.name for report in reports.values() for one in report.standbys if one.is_streaming
+    }
     for host in roster.members:
         report = reports[host.name]
-        if not (report.is_primary or report.is_streaming):
+        if not (report.is_primary or (report.is_streaming and host.name in served)):
             return f"The standby on {host.name} is not streaming."
         if report.health and report.health.faults:
             return next(iter(report.health.faults.values()))

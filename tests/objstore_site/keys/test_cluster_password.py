@@ -33,7 +33,7 @@ class Cluster:
 
     def __init__(self, root):
         self.root, self.down, self.primary, self.audited = root, set(), "b", []
-        self.sets_password = True
+        self.sets_password, self.served = True, NAMES
         self.config = Config.from_env({"OBJSTORE_HOME": str(root / "node-1")})
         joining.init(self.config, "127.0.0.1", "a")
         hosts = [
@@ -67,6 +67,7 @@ class Cluster:
             has_quorum=True,
             is_primary=name == self.primary,
             is_streaming=password == self.database_password or not self.sets_password,
+            standbys=[SimpleNamespace(name=one, is_streaming=True) for one in self.served],
             health=None,
             password=rotation.progress(password, rotation.read(self.root / name)),
         )
@@ -142,6 +143,15 @@ def test_a_rotation_is_finished_wherever_it_stopped(cluster, stages):
     assert "is rotated" in run("rotate-password")
     assert cluster.is_rotated()
     assert cluster.audited == ["cluster.rotate_password"]
+
+
+def test_a_rotation_does_not_begin_while_the_primary_lacks_a_standby(cluster):
+    cluster.served = ["node-1"]
+
+    with pytest.raises(CommandError, match="standby on c is not streaming"):
+        run("rotate-password")
+
+    assert not any(rotation.read(cluster.root / name) for name in NAMES)
 
 
 def test_a_rotation_is_finished_after_a_crash_between_the_two_writes_of_a_step(cluster):
