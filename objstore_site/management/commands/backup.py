@@ -65,6 +65,8 @@ from objstore_site.system.complaint import Complaint
 from storage_nodes.cluster.status_text import size_text
 
 _MAX_HOLD_S = 7 * 86_400
+_START = "Start the store, then"
+_RESTARTED = "The hosts that were running start again by themselves. Then"
 
 
 class Command(NounCommand):
@@ -314,8 +316,8 @@ class Command(NounCommand):
             self._verdict = "The database is restored, but not all of its objects were found."
         if options["json"]:
             return dict(json.loads(source.report), last_changes_warning=missing)
-        restarted = "\nThe hosts that were running start again by themselves."
-        return f"{source.report}\n{missing}".rstrip() + (restarted if survey.reports else "")
+        text = f"{source.report}\n{missing}".rstrip()
+        return text.replace(_START, _RESTARTED) if survey.reports else text
 
 
 def parse_time(text: str) -> datetime:
@@ -428,9 +430,7 @@ def _describe(result: restore.Restored) -> str:
     warning = [] if result.warning == restore.ROLLS_FORWARD else [result.warning]
     if result.last_changes_warning:
         warning.append(result.last_changes_warning)
-    return "\n".join(
-        [*lines, *details, *warning, "Start the store, then run `objstore cluster verify`."]
-    )
+    return "\n".join([*lines, *details, *warning, f"{_START} run `objstore cluster verify`."])
 
 
 def _refuse_in_copy() -> None:
