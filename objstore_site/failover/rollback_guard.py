@@ -14,7 +14,6 @@ from time import monotonic
 from typing import Any
 
 from patroni.ha import Ha
-from patroni.postgresql.misc import PostgresqlState
 
 from objstore_site.embedded import wal
 
@@ -32,7 +31,7 @@ class RollbackGuard(Ha):
 
     def run_cycle(self) -> str:
         result = super().run_cycle()
-        if self.state_handler.state == PostgresqlState.RUNNING:
+        if self._refusal and self.state_handler.is_running():  # started by hand
             self._waiting_since = self._refusal = None
         return result
 

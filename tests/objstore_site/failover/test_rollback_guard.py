@@ -134,7 +134,11 @@ def test_a_copy_that_was_started_by_hand_can_be_restarted(member, monkeypatch):
     monkeypatch.setattr(Ha, "run_cycle", lambda self: "no action")
     guard = member(b=END + 8)
     guard.recover()
-    guard.state_handler.state = rollback_guard.PostgresqlState.RUNNING
+    guard.state_handler.is_running.return_value = False
+    guard.run_cycle()
+    assert not guard.restart({})[0]
+
+    guard.state_handler.is_running.return_value = True
     guard.run_cycle()
 
     assert guard.restart({}) == (True, "restarted")
