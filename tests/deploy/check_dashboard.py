@@ -1,9 +1,10 @@
 """`make deploy-check`: Grafana's queries, in a Prometheus that scrapes a store under load."""
 
 import json
+import os
 import shutil
 import subprocess
-from contextlib import contextmanager, suppress
+from contextlib import closing, contextmanager, suppress
 from uuid import uuid4
 
 import pytest
@@ -95,4 +96,7 @@ def test_every_panel_shows_the_load(tmp_path):
             empty[:] = [query for query in empty if not has_data(url, *query)]
             return not empty
 
-        wait_for(all_have_data, "every panel", within_s=120, tail=lambda: str(empty))
+        # Gauges are sampled, and may miss every short request. An unread download holds a buffer.
+        s3.put_object(Bucket="two", Key="large", Body=os.urandom(32 << 20))
+        with closing(s3.get_object(Bucket="two", Key="large")["Body"]):
+            wait_for(all_have_data, "every panel", within_s=120, tail=lambda: str(empty))
