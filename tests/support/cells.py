@@ -4,12 +4,14 @@ import hashlib
 import secrets
 import shutil
 import subprocess
+import time
 from concurrent.futures import ThreadPoolExecutor
 from contextlib import ExitStack, contextmanager
 
 import requests
 from botocore.exceptions import ClientError
 
+from objstore_core.base import namespace
 from tests.support.accounts import client_for
 from tests.support.local_store import SMALL, free_ports, running_store, wait_for
 from tests.support.partitions import relay
@@ -227,6 +229,8 @@ def wait_until_moved(bucket, source, target):
         within_s=240,
         tail=lambda: _mirrors(source, target),
     )
+    # Until its next poll, each process of the former home may answer one request with 503.
+    time.sleep(2 * namespace.POLL_S)
 
 
 def add_standby(bucket, home, standby):
