@@ -37,16 +37,21 @@ def written_segments(data: Path) -> list[tuple[int, int]]:
     return sorted(found)
 
 
-def has_page_ending_at(data: Path, timeline: int, lsn: int) -> bool:
-    """A server flushes and streams whole pages, so its position can be inside a record."""
+def has_unfinished_record(data: Path, timeline: int, start: int, lsn: int) -> bool:
+    """Whether a record begins at `start`, after the last whole one, and is on disk up to `lsn`.
+
+    A server flushes and streams whole pages, so its position can be inside a record.
+    """
     if lsn % _PAGE_BYTES:
         return False
     page = lsn - _PAGE_BYTES
     name = f"{timeline:08X}{page >> 32:08X}{(page & 0xFFFFFFFF) // SEGMENT_BYTES:08X}"
     with suppress(FileNotFoundError, struct.error), (data / "pg_wal" / name).open("rb") as segment:
         segment.seek(page % SEGMENT_BYTES)
-        magic, _, _, address = _PAGE_HEADER.unpack(segment.read(_PAGE_HEADER.size))
-        return bool(magic and address == page)
+        content = segment.read(_PAGE_BYTES)
+        magic, _, _, address = _PAGE_HEADER.unpack_from(content)
+        # The unused part of a page holds zeros.
+        return bool(magic and address == page) and any(content[max(start - page, 0) :])
     return False
 
 
@@ -93,7 +98,7 @@ def _controlled_position(binaries: Path, data: Path) -> tuple[int, int]:
 
 
 def last_record_end(binaries: Path, data: Path) -> tuple[int, int]:
-    """Needs PostgreSQL 15 or later and the default segment size, or it returns `UNKNOWN`."""
+    """Assumes the default segment size. `UNKNOWN` before PostgreSQL 15."""
     # The last segments may hold only the rest of a record that began in an earlier one.
     segments = written_segments(data)
     for timeline, start in reversed(segments):

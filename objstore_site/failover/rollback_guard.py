@@ -14,6 +14,7 @@ from time import monotonic
 from typing import Any
 
 from patroni.ha import Ha
+from patroni.postgresql.misc import parse_lsn
 
 from objstore_site.embedded import wal
 
@@ -21,18 +22,18 @@ log = logging.getLogger("patroni.ha")
 
 # Limited, because a standby may be gone, or unable to answer until it has cloned this member.
 _WAIT_FOR_STANDBY_S = 60
+_CHECKPOINT_RECORD_BYTES = 120
 
 
 class RollbackGuard(Ha):
     """Checks the WAL before crash recovery, which ends a segment so that the copy seems ahead."""
 
     _waiting_since: float | None = None
-    _refusal: str | None = None
 
     def run_cycle(self) -> str:
         result = super().run_cycle()
-        if self._refusal and self.state_handler.is_running():  # started by hand
-            self._waiting_since = self._refusal = None
+        if self._waiting_since and self.state_handler.is_running():
+            self._waiting_since = None
         return result
 
     def recover(self) -> str:
@@ -41,15 +42,17 @@ class RollbackGuard(Ha):
             # The others may be able to elect a successor meanwhile.
             if self.has_lock(False):
                 self.release_leader_key_voluntarily()
-            self._refusal = f"not starting PostgreSQL, because {reason}"
-            return self._refusal
-        self._waiting_since = self._refusal = None
+            return f"not starting PostgreSQL, because {reason}"
+        self._waiting_since = None
         return super().recover()
 
     def restart(self, restart_data: dict[str, Any], run_async: bool = False) -> tuple[bool, str]:
         """`patronictl restart` would start a stopped copy as a primary, without `recover`."""
-        if (refusal := self._refusal) and not self.is_paused():
-            return False, refusal
+        with self._async_executor:
+            if not self.state_handler.is_running():
+                self.load_cluster_from_dcs()
+                if reason := self._reason_to_stay_down(keeps_role=True):
+                    return False, f"not starting PostgreSQL, because {reason}"
         return super().restart(restart_data, run_async)
 
     def _handle_crash_recovery(self) -> str | None:
@@ -63,19 +66,17 @@ class RollbackGuard(Ha):
             return None
         return super()._handle_crash_recovery()
 
-    def _reason_to_stay_down(self) -> str | None:
+    def _reason_to_stay_down(self, *, keeps_role: bool = False) -> str | None:
         cluster, server = self.cluster, self.state_handler
         data = Path(server.data_dir)
         is_standby = (data / "standby.signal").exists()
         last_leader = cluster.sync.leader if cluster.is_unlocked() else cluster.leader_name
-        is_trusted = last_leader == server.name
+        is_trusted = last_leader == server.name or (keeps_role and not is_standby)
         # A rewind or a clone leaves `backup_label`, and gets `standby.signal` only at its start.
         if (is_standby or (data / "backup_label").exists()) and not is_trusted:
             return None
-        timeline, end = self._position(data)
-        if not timeline:
-            log.warning("Cannot read the WAL, so a reset to a snapshot would go unnoticed")
-            return None
+        exact = self._position(data)
+        timeline, end = exact if exact != wal.UNKNOWN else self._end_of_last_checkpoint()
         latest = max(cluster.timeline, 1)
         if timeline < latest and is_trusted:
             return _outdated(f"the cluster has reached timeline {latest}")
@@ -85,7 +86,9 @@ class RollbackGuard(Ha):
 
         def lacks(lsn: int) -> bool:
             """A standby may lack WAL of its own timeline, since it needs votes to be promoted."""
-            return not is_standby and lsn > end and not wal.has_page_ending_at(data, timeline, lsn)
+            if is_standby or lsn <= end:
+                return False
+            return exact == wal.UNKNOWN or not wal.has_unfinished_record(data, timeline, end, lsn)
 
         # The leader records its flushed position in every cycle, before it records a new timeline.
         if timeline == latest and lacks(cluster.status.last_lsn):
@@ -110,7 +113,21 @@ class RollbackGuard(Ha):
 
     def _position(self, data: Path) -> tuple[int, int]:
         program = shutil.which(self.state_handler.pgcommand("pg_waldump"))
-        return wal.last_record_end(Path(program).parent, data) if program else wal.UNKNOWN
+        segment_bytes = self.state_handler.controldata().get("Bytes per WAL segment")
+        if not program or segment_bytes != str(wal.SEGMENT_BYTES):
+            return wal.UNKNOWN
+        return wal.last_record_end(Path(program).parent, data)
+
+    def _end_of_last_checkpoint(self) -> tuple[int, int]:
+        """A lower bound that is exact after a clean shutdown. A crashed copy seems outdated."""
+        log.warning(
+            "Only the WAL up to the last checkpoint counts, because reading the rest needs "
+            "pg_waldump of PostgreSQL 15 or later and segments of 16 MB"
+        )
+        control = self.state_handler.controldata()
+        timeline = int(control.get("Latest checkpoint's TimeLineID", 0))
+        start = parse_lsn(control.get("Latest checkpoint location", "0/0"))
+        return timeline, start + _CHECKPOINT_RECORD_BYTES
 
 
 def _outdated(evidence: str) -> str:

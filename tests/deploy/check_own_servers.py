@@ -136,6 +136,12 @@ class Host:
     def reset_to_snapshot(self):
         self.run('rm -r "$DATA/postgresql"; mv "$DATA/snapshot" "$DATA/postgresql"')
 
+    def hide_waldump(self):
+        self.run(
+            'mkdir "$DATA/bin"; ln -s "$POSTGRES_BIN"/* "$DATA/bin"; rm "$DATA/bin/pg_waldump"'
+        )
+        self.environment["PATRONI_POSTGRESQL_BIN_DIR"] = str(self.data / "bin")
+
     def has_logged(self, text):
         return text in (self.data / "patroni.log").read_text()
 
@@ -275,12 +281,15 @@ def test_commits_wait_for_a_standby_after_the_only_running_member_has_crashed(me
     assert waits_for_any_standby()
 
 
-def test_a_primary_that_was_reset_to_a_snapshot_waits_for_a_successor(members):
+@pytest.mark.parametrize("has_waldump", [True, False])
+def test_a_primary_that_was_reset_to_a_snapshot_waits_for_a_successor(members, has_waldump):
     primary, *standbys = members
     primary.take_snapshot()
     primary.sql("CREATE TABLE acknowledged AS SELECT 1")
     crash_databases(*members)
     primary.reset_to_snapshot()
+    if not has_waldump:
+        primary.hide_waldump()
 
     def has_decided():
         return primary.has_logged("not starting PostgreSQL") or is_on_second_timeline(primary)
@@ -294,12 +303,37 @@ def test_a_primary_that_was_reset_to_a_snapshot_waits_for_a_successor(members):
     successor = wait_for_successor(members)
 
     assert successor.sql("TABLE acknowledged") == "1"
+    assert primary.has_logged("up to the last checkpoint") is not has_waldump
     wait_for(
         lambda: primary.sql("TABLE acknowledged", check=False) == "1",
         "the former primary's return",
         within_s=120,
         tail=primary.logs,
     )
+
+
+def test_a_paused_cluster_restarts_a_current_primary_but_not_a_reset_one(members):
+    primary, *_ = members
+    control = 'patronictl -c "$DATA/patroni.yml"'
+    restart = f'{control} restart --force objstore "$NAME"'
+    stop = '"$POSTGRES_BIN/pg_ctl" -D "$DATA/postgresql" stop'
+    primary.take_snapshot()
+    primary.sql("CREATE TABLE acknowledged AS SELECT 1")
+    primary.run(f"{control} pause --wait; {stop}")
+    # Without pg_waldump, the position comes from the checkpoint of that clean shutdown.
+    primary.run('kill "$(cat "$DATA/patroni.pid")"')
+    wait_for(
+        lambda: primary.name not in primary.roles(), "its exit", within_s=60, tail=primary.logs
+    )
+    primary.hide_waldump()
+    primary.start_patroni()
+    wait_for(lambda: primary.name in primary.roles(), "Patroni", within_s=60, tail=primary.logs)
+    assert "Success" in primary.run(restart)
+
+    primary.run(stop)
+    primary.reset_to_snapshot()
+
+    assert "this copy is outdated" in primary.run(restart)
 
 
 def test_a_crashed_primary_starts_again_with_one_standby(members):

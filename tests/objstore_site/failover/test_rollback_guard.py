@@ -3,6 +3,7 @@
 import json
 import os
 import struct
+import threading
 from unittest.mock import Mock
 
 import pytest
@@ -19,7 +20,8 @@ finally:
     os.umask(umask)
 
 PAGE = 8192
-END = 3 * PAGE + 40
+END = 3 * PAGE + 400
+SEGMENT = f"pg_wal/{2:08X}{0:016X}"
 
 
 @pytest.fixture
@@ -29,8 +31,8 @@ def member(tmp_path, monkeypatch):
     (tmp_path / "pg_wal").mkdir()
     # The fifth page is left over from the file's earlier use.
     addresses = [0, PAGE, 2 * PAGE, 3 * PAGE, 1 << 30]
-    pages = [struct.pack("=HHIQ", 0xD113, 0, 2, one).ljust(PAGE, b"\0") for one in addresses]
-    (tmp_path / "pg_wal" / f"{2:08X}{0:016X}").write_bytes(b"".join(pages))
+    pages = [struct.pack("=HHIQ", 0xD113, 0, 2, one).ljust(PAGE, b"x") for one in addresses]
+    (tmp_path / SEGMENT).write_bytes(b"".join(pages))
 
     def make(
         *, lease="a", last="a", timeline=2, recorded=END, b=END, b_on=2, voters="b", standby=False
@@ -55,7 +57,8 @@ def member(tmp_path, monkeypatch):
         )
         guard.state_handler, guard.watchdog = Mock(data_dir=str(tmp_path)), Mock()
         guard.state_handler.name = "a"
-        guard.is_paused = lambda: False
+        guard.state_handler.is_running.return_value = False
+        guard._async_executor, guard.load_cluster_from_dcs = threading.RLock(), Mock()
         guard._crash_recovery_started = 0
         guard.release_leader_key_voluntarily = Mock()
         guard._position = lambda data: (2, END)
@@ -120,36 +123,81 @@ def test_the_primary_waits_a_minute_for_every_voter_to_answer(member, monkeypatc
     assert guard.recover() == "started"
 
 
-def test_a_restart_is_refused_while_the_copy_must_stay_down(member):
-    guard = member(b=END + 8)
-    refusal = guard.recover()
-    assert guard.restart({}) == (False, refusal)
-
-    guard.cluster = member(lease="b", last="b", timeline=3).cluster
-    guard.recover()
-    assert guard.restart({}) == (True, "restarted")
-
-
-def test_a_copy_that_was_started_by_hand_can_be_restarted(member, monkeypatch):
+def test_each_start_waits_a_minute_of_its_own(member, monkeypatch):
     monkeypatch.setattr(Ha, "run_cycle", lambda self: "no action")
-    guard = member(b=END + 8)
+    monkeypatch.setattr(rollback_guard, "monotonic", lambda: 1000)
+    guard = member(voters="b,c")
     guard.recover()
-    guard.state_handler.is_running.return_value = False
-    guard.run_cycle()
-    assert not guard.restart({})[0]
-
     guard.state_handler.is_running.return_value = True
     guard.run_cycle()
 
+    monkeypatch.setattr(rollback_guard, "monotonic", lambda: 2000)
+
+    assert "no position from c yet" in guard.recover()
+
+
+def test_a_page_that_was_filled_after_the_snapshot_is_missing_wal(member, tmp_path):
+    guard = member(b=4 * PAGE)
+    with (tmp_path / SEGMENT).open("r+b") as segment:
+        segment.seek(END)
+        segment.write(bytes(4 * PAGE - END))
+
+    assert "this copy is outdated" in guard.recover()
+
+
+@pytest.mark.parametrize(
+    ("state", "starts"),
+    [
+        pytest.param({}, True, id="a current primary"),
+        pytest.param(
+            {"lease": "b", "last": "b", "timeline": 3, "standby": True}, True, id="standby"
+        ),
+        pytest.param({"lease": "", "b": END + 8}, False, id="a reset primary"),
+        pytest.param({"lease": "", "last": "b", "timeline": 3}, False, id="a former primary"),
+    ],
+)
+def test_a_restart_checks_a_stopped_copy_itself(member, state, starts):
+    """Patroni never calls `recover` in a paused cluster."""
+    guard, current = member(), member(**state)
+    guard.fetch_nodes_statuses = current.fetch_nodes_statuses
+    guard.load_cluster_from_dcs = lambda: setattr(guard, "cluster", current.cluster)
+
+    assert guard.restart({})[0] is starts
+
+
+def test_a_copy_that_was_started_by_hand_can_be_restarted(member):
+    guard = member(b=END + 8)
+    guard.state_handler.is_running.return_value = True
+
     assert guard.restart({}) == (True, "restarted")
 
 
-def test_the_operator_of_a_paused_cluster_can_start_any_copy(member):
-    guard = member(voters="b,c")
-    guard.recover()
-    guard.is_paused = lambda: True
+@pytest.mark.parametrize(
+    ("program", "segment_bytes"), [("/missing/pg_waldump", 16 << 20), ("true", 64 << 20)]
+)
+@pytest.mark.parametrize(
+    ("state", "starts"),
+    [
+        pytest.param({}, True, id="a clean shutdown"),
+        pytest.param({"recorded": END + 8}, False, id="WAL after the checkpoint"),
+        pytest.param({"b": 4 * PAGE}, False, id="up to the end of a page"),
+        pytest.param({"lease": "b", "last": "b", "timeline": 3}, True, id="a successor"),
+    ],
+)
+def test_unreadable_wal_counts_only_up_to_the_checkpoint(
+    member, monkeypatch, program, segment_bytes, state, starts
+):
+    monkeypatch.setattr(rollback_guard.wal, "last_record_end", lambda *_: (2, 9 * PAGE))
+    guard = member(**state)
+    del guard._position
+    guard.state_handler.pgcommand.return_value = program
+    guard.state_handler.controldata.return_value = {
+        "Bytes per WAL segment": str(segment_bytes),
+        "Latest checkpoint's TimeLineID": "2",
+        "Latest checkpoint location": f"0/{END - 120:X}",
+    }
 
-    assert guard.restart({}) == (True, "restarted")
+    assert (guard.recover() == "started") is starts
 
 
 @pytest.mark.parametrize(("leader", "starts"), [("b", True), ("a", False)])
