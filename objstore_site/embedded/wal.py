@@ -12,6 +12,7 @@ from objstore_site.embedded import programs
 
 SEGMENT_BYTES = 16 << 20
 _PAGE_BYTES = 8192
+_CHECKPOINT_BYTES = 120
 UNKNOWN = (0, 0)
 SEGMENT_NAME = re.compile(r"[0-9A-F]{24}")
 # Magic number, flags, timeline and the page's own address.
@@ -53,6 +54,14 @@ def has_unfinished_record(data: Path, timeline: int, start: int, lsn: int) -> bo
         # The unused part of a page holds zeros.
         return bool(magic and address == page) and any(content[max(start - page, 0) :])
     return False
+
+
+def checkpoint_end(start: int, segment_bytes: int) -> int:
+    """A record that continues on the next page spans its header, which is longer in a new file."""
+    end = start + _CHECKPOINT_BYTES
+    if start % _PAGE_BYTES + _CHECKPOINT_BYTES <= _PAGE_BYTES:
+        return end
+    return end + (40 if end % segment_bytes < _PAGE_BYTES else 24)
 
 
 def position(data: Path) -> tuple[int, int]:

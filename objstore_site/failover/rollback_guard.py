@@ -9,12 +9,14 @@ from __future__ import annotations
 import logging
 import shutil
 from collections.abc import Callable
+from contextlib import suppress
 from pathlib import Path
 from time import monotonic
 from typing import Any
 
+import psutil
 from patroni.ha import Ha
-from patroni.postgresql.misc import parse_lsn
+from patroni.postgresql.misc import PostgresqlState, parse_lsn
 
 from objstore_site.embedded import wal
 
@@ -22,7 +24,6 @@ log = logging.getLogger("patroni.ha")
 
 # Limited, because a standby may be gone, or unable to answer until it has cloned this member.
 _WAIT_FOR_STANDBY_S = 60
-_CHECKPOINT_RECORD_BYTES = 120
 
 
 class RollbackGuard(Ha):
@@ -49,18 +50,40 @@ class RollbackGuard(Ha):
     def restart(self, restart_data: dict[str, Any], run_async: bool = False) -> tuple[bool, str]:
         """`patronictl restart` would start a stopped copy as a primary, without `recover`."""
         with self._async_executor:
-            if not self.state_handler.is_running():
+            if not self._is_running():
+                if action := self._async_executor.scheduled_action:
+                    return False, f"{action} already in progress"
                 self.load_cluster_from_dcs()
                 if reason := self._reason_to_stay_down(keeps_role=True):
                     return False, f"not starting PostgreSQL, because {reason}"
+                self._require_voters()
         return super().restart(restart_data, run_async)
+
+    def _require_voters(self) -> None:
+        """A Patroni that has not seen the server run would let it commit without a standby."""
+        server, sync = self.state_handler, self.cluster.sync
+        server.set_state(PostgresqlState.STOPPED)
+        if self.is_synchronous_mode() and not Path(server.data_dir, "standby.signal").exists():
+            needed = len(sync.voters) - sync.quorum
+            server.sync_handler.set_synchronous_standby_names(sync.voters, needed)
+
+    def _is_running(self) -> bool:
+        """Patroni counts a postmaster as running until it is reaped."""
+        with suppress(psutil.NoSuchProcess):
+            postmaster = self.state_handler.is_running()
+            return bool(postmaster and postmaster.status() != psutil.STATUS_ZOMBIE)
+        return False
 
     def _handle_crash_recovery(self) -> str | None:
         """A copy that ends before its timeline did can simply follow the primary.
 
         Recovery in single-user mode would make it diverge at a point that pg_rewind does not know.
         """
-        timeline, end = self._position(Path(self.state_handler.data_dir))
+        data = Path(self.state_handler.data_dir)
+        timeline, end = self._position(data)
+        # If such a copy has diverged after all, Patroni rewinds it once it runs as a standby.
+        if not timeline and not (data / "standby.signal").exists():
+            timeline, end = self._end_of_last_checkpoint()
         history = self.cluster.history.lines if self.cluster.history else []
         if any(line[0] == timeline and line[1] > end for line in history):
             return None
@@ -127,7 +150,8 @@ class RollbackGuard(Ha):
         control = self.state_handler.controldata()
         timeline = int(control.get("Latest checkpoint's TimeLineID", 0))
         start = parse_lsn(control.get("Latest checkpoint location", "0/0"))
-        return timeline, start + _CHECKPOINT_RECORD_BYTES
+        segment_bytes = int(control.get("Bytes per WAL segment", wal.SEGMENT_BYTES))
+        return timeline, wal.checkpoint_end(start, segment_bytes)
 
 
 def _outdated(evidence: str) -> str:

@@ -20,7 +20,9 @@ from tests.manual.examples import examples
 from tests.support.local_store import SMALL, wait_for
 from tests.support.repository import REPOSITORY
 
-FILL_IN, START, CREATE, INIT, ARCHIVE = (one.code for one in examples("how-to/own-servers.md"))
+FILL_IN, START, CREATE, INIT, ARCHIVE, RESTORE = (
+    one.code for one in examples("how-to/own-servers.md")
+)
 START_PATRONI = next(line for line in START.splitlines() if "patroni_main" in line)
 ADDRESSES = {f"HOST{number}": f"10.78.0.{number}" for number in (1, 2, 3)}
 NOBODY = 65534
@@ -312,28 +314,51 @@ def test_a_primary_that_was_reset_to_a_snapshot_waits_for_a_successor(members, h
     )
 
 
-def test_a_paused_cluster_restarts_a_current_primary_but_not_a_reset_one(members):
+@pytest.mark.parametrize("has_waldump", [True, False])
+def test_a_paused_cluster_restarts_a_current_primary_but_not_a_reset_one(members, has_waldump):
     primary, *_ = members
     control = 'patronictl -c "$DATA/patroni.yml"'
     restart = f'{control} restart --force objstore "$NAME"'
     stop = '"$POSTGRES_BIN/pg_ctl" -D "$DATA/postgresql" stop'
-    primary.take_snapshot()
-    primary.sql("CREATE TABLE acknowledged AS SELECT 1")
-    primary.run(f"{control} pause --wait; {stop}")
-    # Without pg_waldump, the position comes from the checkpoint of that clean shutdown.
-    primary.run('kill "$(cat "$DATA/patroni.pid")"')
-    wait_for(
-        lambda: primary.name not in primary.roles(), "its exit", within_s=60, tail=primary.logs
-    )
-    primary.hide_waldump()
-    primary.start_patroni()
-    wait_for(lambda: primary.name in primary.roles(), "Patroni", within_s=60, tail=primary.logs)
+    primary.run(f'{control} pause --wait; {stop}; cp -a "$DATA/postgresql" "$DATA/snapshot"')
+    if not has_waldump:
+        patroni = psutil.Process(int((primary.data / "patroni.pid").read_text()))
+        patroni.terminate()
+        patroni.wait(60)
+        primary.hide_waldump()
+        primary.start_patroni()
+        is_alive = 'curl -fs "http://$ADDRESS:8008/liveness" && echo yes'
+        wait_for(lambda: primary.run(is_alive, check=False), "Patroni", within_s=60)
     assert "Success" in primary.run(restart)
+    assert primary.sql("SHOW synchronous_standby_names").startswith("ANY 1")
+    primary.sql("CREATE TABLE acknowledged AS SELECT 1")
 
     primary.run(stop)
     primary.reset_to_snapshot()
 
     assert "this copy is outdated" in primary.run(restart)
+
+
+def test_a_diverged_primary_is_rewound_without_waldump(members):
+    primary, *standbys = members
+    receivers = [host.wal_receiver() for host in standbys]
+    signal_all(receivers, signal.SIGSTOP)
+    message = "SELECT pg_logical_emit_message(true, '', repeat('x', 30000000))"
+    primary.sql(f"SET synchronous_commit = local; {message}; CREATE TABLE diverged ()")
+    crash_databases(primary)
+    signal_all(receivers, signal.SIGCONT)
+    wait_for_successor(standbys).sql("CREATE TABLE later AS SELECT 1")
+
+    primary.hide_waldump()
+    primary.start_patroni()
+
+    wait_for(
+        lambda: primary.sql("TABLE later", check=False) == "1",
+        "the former primary's return",
+        within_s=120,
+        tail=primary.logs,
+    )
+    assert primary.has_logged("pg_rewind exit code=0")
 
 
 def test_a_crashed_primary_starts_again_with_one_standby(members):
@@ -367,3 +392,46 @@ def test_a_former_primary_is_rewound_and_returns_while_the_cluster_takes_writes(
     )
     assert primary.has_logged("pg_rewind exit code=0")
     assert int(primary.sql("SELECT count(*) FROM busy")) > 1
+
+
+@pytest.fixture
+def pgbackrest(hosts):
+    # The version that Debian 12's pgBackRest was packaged for.
+    prefix = Path(sys.prefix) / "postgresql-15"
+    assert not programs.fetch(prefix, ["postgresql 15.*"])
+    for host in hosts:
+        host.environment["POSTGRES_BIN"] = str(prefix / "bin")
+        paths = {
+            "CONFIG": REPOSITORY / "deploy" / "backup" / "pgbackrest.conf",
+            "REPO1_PATH": hosts[0].data / "repository",
+            "PG1_PATH": host.data / "postgresql",
+            **dict.fromkeys(["PG1_SOCKET_PATH", "LOCK_PATH", "LOG_PATH", "SPOOL_PATH"], host.data),
+        }
+        host.environment |= {f"PGBACKREST_{name}": str(path) for name, path in paths.items()}
+
+
+def test_the_cluster_is_restored_from_the_backup_of_a_former_primary(pgbackrest, members):
+    former, primary, other = members
+    former.run(ARCHIVE)
+    wait_for_standbys(former)
+    # These servers run as `nobody`, whom the socket's peer authentication would refuse.
+    former.sql("CREATE ROLE nobody LOGIN SUPERUSER; CREATE TABLE kept AS SELECT 1")
+    former.run("pgbackrest --stanza=objstore stanza-create; pgbackrest --stanza=objstore backup")
+    former.run(f'patronictl -c "$DATA/patroni.yml" switchover --force --candidate {primary.name}')
+    assert wait_for_successor(members) is primary
+    wait_for_standbys(primary)
+    target = primary.sql("SELECT now()")
+    primary.sql("DROP TABLE kept")
+    primary.environment |= {"TARGET": target, "STANDBYS": f"{former.name} {other.name}"}
+
+    primary.run(RESTORE)
+
+    wait_for_standbys(primary)
+    assert primary.sql("INSERT INTO kept TABLE kept") == "INSERT 0 1"
+    for host in (former, other):
+        wait_for(
+            lambda host=host: host.sql("SELECT count(*) FROM kept", check=False) == "2",
+            host.name,
+            within_s=60,
+            tail=host.logs,
+        )

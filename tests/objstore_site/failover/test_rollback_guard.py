@@ -3,8 +3,7 @@
 import json
 import os
 import struct
-import threading
-from unittest.mock import Mock
+from unittest.mock import MagicMock, Mock
 
 import pytest
 
@@ -58,8 +57,11 @@ def member(tmp_path, monkeypatch):
         guard.state_handler, guard.watchdog = Mock(data_dir=str(tmp_path)), Mock()
         guard.state_handler.name = "a"
         guard.state_handler.is_running.return_value = False
-        guard._async_executor, guard.load_cluster_from_dcs = threading.RLock(), Mock()
-        guard._crash_recovery_started = 0
+        guard._async_executor, guard.load_cluster_from_dcs = (
+            MagicMock(scheduled_action=None),
+            Mock(),
+        )
+        guard._crash_recovery_started, guard.is_synchronous_mode = 0, lambda: True
         guard.release_leader_key_voluntarily = Mock()
         guard._position = lambda data: (2, END)
         guard.fetch_nodes_statuses = lambda others: [
@@ -165,11 +167,29 @@ def test_a_restart_checks_a_stopped_copy_itself(member, state, starts):
     assert guard.restart({})[0] is starts
 
 
-def test_a_copy_that_was_started_by_hand_can_be_restarted(member):
-    guard = member(b=END + 8)
-    guard.state_handler.is_running.return_value = True
+def test_a_restarted_primary_waits_for_its_voters_from_the_first_commit(member):
+    guard = member(voters="b,c")
+    guard._ask_standbys = lambda *_: None
 
-    assert guard.restart({}) == (True, "restarted")
+    guard.restart({})
+
+    setter = guard.state_handler.sync_handler.set_synchronous_standby_names
+    setter.assert_called_once_with(["b", "c"], 1)
+
+
+def test_a_restart_names_the_action_that_is_in_progress(member):
+    guard = member()
+    guard._async_executor.scheduled_action = "reinitialize"
+
+    assert guard.restart({}) == (False, "reinitialize already in progress")
+
+
+@pytest.mark.parametrize(("status", "restarts"), [("sleeping", True), ("zombie", False)])
+def test_a_copy_that_was_started_by_hand_can_be_restarted_while_it_runs(member, status, restarts):
+    guard = member(b=END + 8)
+    guard.state_handler.is_running.return_value = Mock(status=lambda: status)
+
+    assert guard.restart({})[0] is restarts
 
 
 @pytest.mark.parametrize(
@@ -200,6 +220,14 @@ def test_unreadable_wal_counts_only_up_to_the_checkpoint(
     assert (guard.recover() == "started") is starts
 
 
+@pytest.mark.parametrize(
+    ("start", "end"),
+    [(PAGE - 120, PAGE), (PAGE - 112, PAGE + 32), (4 * PAGE - 112, 4 * PAGE + 48)],
+)
+def test_a_checkpoint_spans_the_header_of_the_next_page(start, end):
+    assert rollback_guard.wal.checkpoint_end(start, segment_bytes=4 * PAGE) == end
+
+
 @pytest.mark.parametrize(("leader", "starts"), [("b", True), ("a", False)])
 def test_a_rewound_or_cloned_copy_starts_only_as_a_standby(member, tmp_path, leader, starts):
     (tmp_path / "backup_label").touch()
@@ -215,3 +243,13 @@ def test_only_a_copy_that_has_diverged_is_prepared_for_a_rewind(
     monkeypatch.setattr(Ha, "_handle_crash_recovery", lambda self: "single-user mode")
 
     assert member(lease="b", timeline=3, recorded=fork)._handle_crash_recovery() == expected
+
+
+@pytest.mark.parametrize(("standby", "expected"), [(False, None), (True, "single-user mode")])
+def test_a_copy_with_unreadable_wal_first_tries_to_follow(member, monkeypatch, standby, expected):
+    monkeypatch.setattr(Ha, "_handle_crash_recovery", lambda self: "single-user mode")
+    guard = member(lease="b", timeline=3, standby=standby)
+    guard._position = lambda data: rollback_guard.wal.UNKNOWN
+    guard._end_of_last_checkpoint = lambda: (2, PAGE)
+
+    assert guard._handle_crash_recovery() == expected
