@@ -16,7 +16,7 @@ from typing import Any
 
 import psutil
 from patroni.ha import Ha
-from patroni.postgresql.misc import PostgresqlState, parse_lsn
+from patroni.postgresql.misc import parse_lsn
 
 from objstore_site.embedded import wal
 
@@ -50,19 +50,19 @@ class RollbackGuard(Ha):
     def restart(self, restart_data: dict[str, Any], run_async: bool = False) -> tuple[bool, str]:
         """`patronictl restart` would start a stopped copy as a primary, without `recover`."""
         with self._async_executor:
-            if not self._is_running():
-                if action := self._async_executor.scheduled_action:
-                    return False, f"{action} already in progress"
-                self.load_cluster_from_dcs()
-                if reason := self._reason_to_stay_down(keeps_role=True):
-                    return False, f"not starting PostgreSQL, because {reason}"
-                self._require_voters()
+            if action := self._async_executor.scheduled_action:
+                return False, f"{action} already in progress"
+            self.load_cluster_from_dcs()
+            if not self._is_running() and (reason := self._reason_to_stay_down(keeps_role=True)):
+                return False, f"not starting PostgreSQL, because {reason}"
+            self._require_voters()
         return super().restart(restart_data, run_async)
 
     def _require_voters(self) -> None:
-        """A Patroni that has not seen the server run would let it commit without a standby."""
+        """A Patroni that began before the server did would let it commit without a standby."""
         server, sync = self.state_handler, self.cluster.sync
-        server.set_state(PostgresqlState.STOPPED)
+        if server.config._server_parameters.get("synchronous_standby_names"):
+            return
         if self.is_synchronous_mode() and not Path(server.data_dir, "standby.signal").exists():
             needed = len(sync.voters) - sync.quorum
             server.sync_handler.set_synchronous_standby_names(sync.voters, needed)
@@ -94,7 +94,10 @@ class RollbackGuard(Ha):
         data = Path(server.data_dir)
         is_standby = (data / "standby.signal").exists()
         last_leader = cluster.sync.leader if cluster.is_unlocked() else cluster.leader_name
-        is_trusted = last_leader == server.name or (keeps_role and not is_standby)
+        starts_as_primary = keeps_role and not is_standby
+        if starts_as_primary and not cluster.is_unlocked() and last_leader != server.name:
+            return f"it would be a second primary beside {last_leader}"
+        is_trusted = last_leader == server.name or starts_as_primary
         # A rewind or a clone leaves `backup_label`, and gets `standby.signal` only at its start.
         if (is_standby or (data / "backup_label").exists()) and not is_trusted:
             return None

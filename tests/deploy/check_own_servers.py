@@ -332,6 +332,7 @@ def test_a_paused_cluster_restarts_a_current_primary_but_not_a_reset_one(members
     assert "Success" in primary.run(restart)
     assert primary.sql("SHOW synchronous_standby_names").startswith("ANY 1")
     primary.sql("CREATE TABLE acknowledged AS SELECT 1")
+    assert not primary.has_logged("not guaranteed to overlap")
 
     primary.run(stop)
     primary.reset_to_snapshot()

@@ -3,7 +3,7 @@
 import json
 import os
 import struct
-from unittest.mock import MagicMock, Mock
+from unittest.mock import MagicMock, Mock, call
 
 import pytest
 
@@ -55,7 +55,7 @@ def member(tmp_path, monkeypatch):
             None,
         )
         guard.state_handler, guard.watchdog = Mock(data_dir=str(tmp_path)), Mock()
-        guard.state_handler.name = "a"
+        guard.state_handler.name, guard.state_handler.config._server_parameters = "a", {}
         guard.state_handler.is_running.return_value = False
         guard._async_executor, guard.load_cluster_from_dcs = (
             MagicMock(scheduled_action=None),
@@ -156,6 +156,7 @@ def test_a_page_that_was_filled_after_the_snapshot_is_missing_wal(member, tmp_pa
         ),
         pytest.param({"lease": "", "b": END + 8}, False, id="a reset primary"),
         pytest.param({"lease": "", "last": "b", "timeline": 3}, False, id="a former primary"),
+        pytest.param({"lease": "b"}, False, id="its successor is not promoted yet"),
     ],
 )
 def test_a_restart_checks_a_stopped_copy_itself(member, state, starts):
@@ -167,14 +168,19 @@ def test_a_restart_checks_a_stopped_copy_itself(member, state, starts):
     assert guard.restart({})[0] is starts
 
 
-def test_a_restarted_primary_waits_for_its_voters_from_the_first_commit(member):
+@pytest.mark.parametrize("postmaster", [None, Mock()])
+@pytest.mark.parametrize(("known", "calls"), [(None, [call(["b", "c"], 1)]), ("ANY 1 (b)", [])])
+def test_a_restarted_primary_waits_for_its_voters_from_the_first_commit(
+    member, postmaster, known, calls
+):
     guard = member(voters="b,c")
     guard._ask_standbys = lambda *_: None
+    guard.state_handler.is_running.return_value = postmaster
+    guard.state_handler.config._server_parameters["synchronous_standby_names"] = known
 
     guard.restart({})
 
-    setter = guard.state_handler.sync_handler.set_synchronous_standby_names
-    setter.assert_called_once_with(["b", "c"], 1)
+    assert guard.state_handler.sync_handler.set_synchronous_standby_names.mock_calls == calls
 
 
 def test_a_restart_names_the_action_that_is_in_progress(member):
