@@ -16,7 +16,7 @@ from typing import Any
 
 import psutil
 from patroni.ha import Ha
-from patroni.postgresql.misc import parse_lsn
+from patroni.postgresql.misc import PostgresqlState, parse_lsn
 
 from objstore_site.embedded import wal
 
@@ -52,9 +52,12 @@ class RollbackGuard(Ha):
         with self._async_executor:
             if action := self._async_executor.scheduled_action:
                 return False, f"{action} already in progress"
-            self.load_cluster_from_dcs()
-            if not self._is_running() and (reason := self._reason_to_stay_down(keeps_role=True)):
-                return False, f"not starting PostgreSQL, because {reason}"
+            if not run_async:  # a scheduled restart runs in a cycle, which has just done this
+                self.load_cluster_from_dcs()
+            if not self._is_running():
+                if reason := self._reason_to_stay_down(keeps_role=True):
+                    return False, f"not starting PostgreSQL, because {reason}"
+                self.state_handler.set_state(PostgresqlState.STOPPED)
             self._require_voters()
         return super().restart(restart_data, run_async)
 
