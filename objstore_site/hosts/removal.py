@@ -2,6 +2,7 @@
 
 from __future__ import annotations
 
+import time
 from collections.abc import Callable, Collection
 
 from django.db import transaction
@@ -21,6 +22,7 @@ from storage_nodes.cluster import draining, drives, holds, redundancy
 from storage_nodes.models import Drive, Node
 
 _HANDOVER_WITHIN_S = 90.0
+_ELECTION_WITHIN_S = 15.0
 
 
 def remove_host(
@@ -38,7 +40,7 @@ def remove_host(
     if all data can be read without them, unless `force` is given.
     """
     agents = Agents(site) if site else None
-    roster, reports = agents.survey() if agents else (None, {})
+    roster, reports = _survey_after_election(agents) if agents else (None, {})
     host = _find(roster, name) if roster else None
     profile = host.profile if host else _find_removed(roster, name)
     nodes = list(Node.objects.filter(name__in=(profile and profile.nodes) or [name]))
@@ -95,6 +97,17 @@ def replaced_nodes(site: Site | None, own: Collection[Node]) -> list[Node]:
             if names.intersection(profile.nodes):
                 names.update(profile.nodes)
     return list(Node.objects.filter(name__in=names - {node.name for node in own}))
+
+
+def _survey_after_election(agents: Agents) -> tuple[Roster, dict[str, Report]]:
+    """When the host of etcd's leader has just failed, the primary briefly reports no quorum."""
+    deadline = time.monotonic() + _ELECTION_WITHIN_S
+    while True:
+        roster, reports = agents.survey()
+        is_claimed = any(report.is_primary for report in reports.values())
+        if primary_of(roster, reports) or not is_claimed or time.monotonic() > deadline:
+            return roster, reports
+        time.sleep(0.5)
 
 
 def _find(roster: Roster, text: str) -> Host | None:

@@ -2,9 +2,11 @@
 
 import socket
 import uuid
+from contextlib import nullcontext
 from unittest import mock
 
 import pytest
+from msgspec.structs import replace
 
 from objstore_core.base.errors import InvalidRequest
 from objstore_site.failover.roster import Profile, founded_by
@@ -39,3 +41,19 @@ def test_a_removal_can_be_repeated_with_the_hosts_address():
         assert removal.remove_host(mock.Mock(), "127.0.0.1", **options) == []
         with pytest.raises(InvalidRequest, match="There is no host"):
             removal.remove_host(mock.Mock(), "127.0.0.9", **options)
+
+
+@pytest.mark.django_db
+@pytest.mark.parametrize("patience_s", [15, 0])
+def test_a_removal_waits_for_an_election_in_etcd_but_not_for_ever(monkeypatch, patience_s):
+    monkeypatch.setattr(removal, "_ELECTION_WITHIN_S", patience_s)
+    roster = founded_by(Profile(name="a", address="127.0.0.2"), is_ha=True)
+    roster = replace(roster.with_profile(Profile(name="b", address="127.0.0.1")), revision=2)
+    with mock.patch.multiple(removal, Agents=mock.DEFAULT, _end_membership=mock.DEFAULT) as mocks:
+        mocks["Agents"].return_value.survey.side_effect = [
+            (roster, {"a": mock.Mock(is_primary=True, has_quorum=has_quorum, roster=roster)})
+            for has_quorum in (False, True)
+        ]
+        with nullcontext() if patience_s else pytest.raises(InvalidRequest, match="primary"):
+            removal.remove_host(mock.Mock(), "b", force=False, wait=print, actor="test")
+    assert mocks["_end_membership"].called == bool(patience_s)
