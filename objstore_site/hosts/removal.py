@@ -143,7 +143,7 @@ def _require_dispensable(roster: Roster, reports: dict[str, Report], host: Host)
     if host.runs_etcd and down:
         raise InvalidRequest(f"{', '.join(down)} is down. Start or remove that host first.")
     if primary_of(roster, reports) is None and roster.revision:
-        raise InvalidRequest("The agent on the primary's host does not answer.")
+        raise InvalidRequest("The database has no primary, or its agent does not answer.")
 
 
 def _drain(used: list[Drive], wait: Callable[[Job], object], actor: str) -> None:
