@@ -29,7 +29,8 @@ def recorded() -> Problems:
 def divide(problems: Iterable[Problem]) -> Problems:
     keys, found = set(Acknowledgement.objects.values_list("key", flat=True)), Problems([], [])
     for one in problems:
-        (found.acknowledged if one.is_choice and one.key in keys else found.open).append(one)
+        is_acknowledged = one.is_choice and one.acknowledgement_key in keys
+        (found.acknowledged if is_acknowledged else found.open).append(one)
     return found
 
 
@@ -37,7 +38,7 @@ def divide(problems: Iterable[Problem]) -> Problems:
 def acknowledge(code: str, present: Iterable[Problem], *, actor: str) -> None:
     """Covers the present problems with that code, and no later one with another subject."""
     _require_choice(code)
-    keys = {one.key for one in present if one.code == code and one.is_choice}
+    keys = {one.acknowledgement_key for one in present if one.code == code and one.is_choice}
     if not keys:
         raise InvalidArgument(f"The store has no warning with the code {code}.")
     for key in sorted(keys):

@@ -18,6 +18,8 @@ class Kind:
     hidden_by: tuple[str, ...] = ()
     # Whether it can be a standing choice, which an operator may acknowledge.
     is_choice: bool = False
+    # Whether it remains the same problem when its subject changes, which ends an acknowledgement.
+    ignores_subject: bool = False
     # Whether other hosts cannot see it.
     is_local: bool = False
 
@@ -80,8 +82,8 @@ KINDS = {
     "disk-low": Kind("Less than a tenth of a drive's disk is free.", "cluster space", _ROOM, causes=("store-full",), hidden_by=("no-drives",), is_choice=True),
     "disks-filling": Kind("At the past week's rate, the disks are full within 30 days.", "cluster space", _ROOM, causes=_SPACE),
     "store-full": Kind("Writes are refused for lack of space.", "cluster space", _ROOM),
-    "shared-disks": Kind("Several drives are on one physical disk.", "drive list", ("Add drives on other disks", "/ui/cluster/"), hidden_by=_DRIVES_AWAY, is_choice=True),
-    "no-redundancy": Kind("Some data has only one copy.", "doctor", ("Add drives or change the policy", "/ui/cluster/"), causes=("segments-degraded", *_ANY), hidden_by=_DRIVES_AWAY, is_choice=True),
+    "shared-disks": Kind("Several drives are on one physical disk.", "drive list", ("Add drives on other disks", "/ui/cluster/"), hidden_by=_DRIVES_AWAY, is_choice=True, ignores_subject=True),
+    "no-redundancy": Kind("Some data has only one copy.", "doctor", ("Add drives or change the policy", "/ui/cluster/"), causes=("segments-degraded", *_ANY), hidden_by=_DRIVES_AWAY, is_choice=True, ignores_subject=True),
     "segments-degraded": Kind("Shards are missing or damaged, and repairs are queued.", "jobs list --family repair", ("Follow the repairs", "/ui/jobs/?type=repair"), causes=_HARDWARE),
     "segments-inconsistent": Kind("The shards of a segment disagree.", "cluster verify", ("See which", "/admin/storage_nodes/segmentcheck/?inconsistent__exact=1")),
     "data-unreadable": Kind("Too few shards of a segment can be read now.", "cluster verify", causes=("no-drives",)),

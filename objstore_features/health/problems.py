@@ -46,6 +46,11 @@ class Problem:
 
     @property
     def key(self) -> str:
+        """Identifies the problem from its first message to its all-clear."""
+        return self.code if self.kind.ignores_subject else self.acknowledgement_key
+
+    @property
+    def acknowledgement_key(self) -> str:
         return f"{self.code}:{self.subject}" if self.subject else self.code
 
     @property

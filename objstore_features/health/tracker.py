@@ -83,12 +83,16 @@ class Tracker:
                 entry.is_open, entry.announced = True, problem.level
                 began.append(problem)
         codes = {one.code for one in seen.values()}
+        # These may be an open problem under a new subject, so its all-clear waits for them.
+        unconfirmed = {one.code for key, one in seen.items() if not self._entries[key].is_open}
         for key in sorted(self._entries.keys() - seen.keys()) if is_complete else ():
             entry = self._entries[key]
             if entry.is_open and entry.is_present and codes & set(entry.problem.kind.hidden_by):
                 continue
             if entry.is_present:
                 entry.is_present, entry.since = False, now
+            elif entry.is_open and entry.problem.code in unconfirmed:
+                continue
             elif entry.is_open and now >= entry.due_at:
                 self._entries[key] = _Entry(entry.problem, now, endings=min(entry.endings + 1, 9))
                 ended.append(entry.problem)

@@ -2,6 +2,8 @@
 
 from dataclasses import replace
 
+import pytest
+
 from objstore_core.base import notices
 from objstore_core.base.config import config, override
 from objstore_features.activity.models import NotificationAddress
@@ -30,8 +32,9 @@ def test_an_address_is_saved_tested_hidden_and_removed(operator, tmp_path):
         assert addresses.read_copy() == []
 
 
-def test_only_the_present_standing_choice_is_acknowledged(operator, monkeypatch):
-    client, choice = logged_in(operator), Problem(State.WARNING, "One copy.", "", "keys", "1")
+@pytest.mark.parametrize("code", ["keys", "no-redundancy"])
+def test_only_the_present_standing_choice_is_acknowledged(operator, monkeypatch, code):
+    client, choice = logged_in(operator), Problem(State.WARNING, "One copy.", "", code, "1")
     present = [choice]
     monkeypatch.setattr("objstore_site.status.records.problems", lambda: present)
     monkeypatch.setattr("objstore_api.dashboard.attention._errors", list)
@@ -43,8 +46,8 @@ def test_only_the_present_standing_choice_is_acknowledged(operator, monkeypatch)
         return client.get("/ui/").context["health"].tone
 
     assert tone(choice) == "warning"
-    assert tone(choice, code="keys") == "success"
+    assert tone(choice, code=code) == "success"
     assert tone(replace(choice, subject="2")) == "warning"
     assert tone(replace(choice, level=State.DEGRADED)) == "danger"
     assert tone(replace(choice, code="certificate"), code="certificate") == "warning"
-    assert tone(choice, code="keys", withdraw="1") == "warning"
+    assert tone(choice, code=code, withdraw="1") == "warning"

@@ -125,6 +125,24 @@ def test_a_problem_that_a_worse_one_hides_gets_no_all_clear(world, code, worse):
     assert world.lasts(100) == [f"resolved: {code}, {worse}"]
 
 
+@pytest.mark.parametrize("code", ["no-redundancy", "shared-disks"])
+def test_a_new_disk_alone_brings_no_all_clear(world, code):
+    one_disk, two_disks = (replace(ONE_COPY, code=code, subject=count) for count in "12")
+    assert world.lasts(100, one_disk) == [f"warning: {code}"]
+    assert world.lasts(200, two_disks) == []
+    assert len(world.lines) == 1
+    assert world.lasts(100) == [f"resolved: {code}"]
+
+
+def test_an_all_clear_waits_for_a_new_problem_of_the_same_kind(world):
+    first, second = (Problem(State.WARNING, text, "", "keys", text) for text in ("A.", "B."))
+    world.lasts(100, first)
+    assert world.lasts(200, second) == ["warning: keys"]
+    assert "Resolved [keys]: A." in world.bodies[-1]
+    assert not any("No problem is left" in body for body in world.bodies)
+    assert world.lasts(100) == ["resolved: keys"]
+
+
 def test_a_copy_sends_no_heartbeat(world):
     world.hosts[0]._is_copy = True
     world.lasts(100)
