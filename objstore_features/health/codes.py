@@ -60,7 +60,7 @@ KINDS = {
     "hold-fills-disk": Kind("A drive is nearly full while files are held for a copy.", "cluster status"),
     "drives-unverified": Kind("A recovery could not see some drives.", "drive list", causes=_HARDWARE),
     "conflict": Kind("A merge has closed a bucket or a tenant.", "reconcile", ("See the buckets", "/ui/buckets/")),
-    "keys": Kind("The keys are damaged, or have no second copy.", "keys status", is_choice=True, is_local=True),
+    "keys": Kind("The keys are damaged, or have no second copy.", "keys status", hidden_by=("keys-unchecked",), is_choice=True, is_local=True),
     "keys-on-removed-host": Kind("The keys have not been rotated since a host was removed.", "keys status", hidden_by=("keys-unchecked",), is_choice=True),
     "keys-unchecked": Kind("A cluster's keys could not be checked.", "keys status", causes=_HARDWARE),
     "copy": Kind("This store is a copy, and work outside it waits.", "doctor", _JOBS, is_choice=True),

@@ -43,7 +43,11 @@ def advice_with_choice(one: Problem) -> str:
 
 
 def compose(
-    began: Sequence[Problem], ended: Sequence[Problem], others: Sequence[Problem]
+    began: Sequence[Problem],
+    ended: Sequence[Problem],
+    others: Sequence[Problem],
+    *,
+    has_unconfirmed: bool = False,
 ) -> Message:
     """`others` are the remaining open problems. With nothing else, the message is a reminder."""
     began, others = (sorted(some, key=lambda one: -one.level.rank) for some in (began, others))
@@ -51,7 +55,7 @@ def compose(
     if others:
         paragraphs += ["Also open:"] if paragraphs else []
         paragraphs += _limited(list(map(began_line, others)))
-    elif not began:
+    elif not (began or has_unconfirmed):
         paragraphs.append("No problem is left.")
     subjects = began or ended or others
     summary = ", ".join(list(dict.fromkeys(one.code for one in subjects))[:3])

@@ -71,7 +71,12 @@ class Outbox:
                 records.append(msgspec.json.decode(file.read_bytes(), type=_Record))
         newest = max(records, key=lambda one: one.saved_at, default=None)
         if newest and newest.version == _VERSION and newest.saved_at > self._saved_at:
-            self._told, self._saved_at = newest.told, newest.saved_at
+            self._saved_at = newest.saved_at
+            # The key of a problem may have changed since the record was written.
+            self._told = {
+                address: {one.problem.key: one for one in told.values()}
+                for address, told in newest.told.items()
+            }
             self._saved = msgspec.json.encode(self._told)
             for one in (one for told in self._told.values() for one in told.values()):
                 tracker.adopt(one.problem, clock.monotonic())
@@ -118,7 +123,10 @@ class Outbox:
                 others = [one for one in tracker.open.values() if one not in news.began]
                 # The message lists them all, so one reminder a day serves for all.
                 news.reminded = [one for one in others if one.key in self._told[address.id]]
-                batch.append((address, messages.compose(news.began, news.ended, others)))
+                message = messages.compose(
+                    news.began, news.ended, others, has_unconfirmed=bool(tracker.unconfirmed_codes)
+                )
+                batch.append((address, message))
                 all_news.append(news)
         for (address, _), news, result in zip(batch, all_news, delivery.send(batch), strict=True):
             self._note_attempt(address, result.error)

@@ -75,4 +75,5 @@ class SentByPeers:
 
 def _key(address: Address, problem: Problem) -> str:
     host = f"{socket.gethostname()}{config().home}" if problem.kind.is_local else ""
-    return f"objstore:health:{address.id}:{host}:{problem.key}"
+    # The note from before an acknowledgement must not hold back the warning after its end.
+    return f"objstore:health:{address.id}:{host}:{problem.acknowledgement_key}"

@@ -51,6 +51,12 @@ class Tracker:
         return {key: one.problem for key, one in self._entries.items() if one.is_open}
 
     @property
+    def unconfirmed_codes(self) -> set[str]:
+        """Of the problems that are present, but have not lasted long enough to begin."""
+        entries = self._entries.values()
+        return {one.problem.code for one in entries if one.is_present and not one.is_open}
+
+    @property
     def due_at(self) -> float:
         """When another check could confirm a beginning or an end."""
         waiting = (one for one in self._entries.values() if one.is_present != one.is_open)
@@ -84,7 +90,7 @@ class Tracker:
                 began.append(problem)
         codes = {one.code for one in seen.values()}
         # These may be an open problem under a new subject, so its all-clear waits for them.
-        unconfirmed = {one.code for key, one in seen.items() if not self._entries[key].is_open}
+        unconfirmed = self.unconfirmed_codes
         for key in sorted(self._entries.keys() - seen.keys()) if is_complete else ():
             entry = self._entries[key]
             if entry.is_open and entry.is_present and codes & set(entry.problem.kind.hidden_by):

@@ -33,7 +33,7 @@ log = logging.getLogger(__name__)
 
 EVERY_S, MIN_PAUSE_S, CHECK_WITHIN_S = 60.0, 10.0, 60.0
 # After these, most checks were not made.
-_INCOMPLETE = {"database-down", "database-unprepared", "not-monitored"}
+_INCOMPLETE = {"database-down", "database-unprepared", "not-monitored", "start-waiting"}
 
 
 class Monitor:

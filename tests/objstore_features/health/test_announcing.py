@@ -116,6 +116,7 @@ def test_without_a_database_nothing_is_cleared_and_the_heartbeat_stops(world):
         ("drive-down", "node-down"),
         ("no-redundancy", "drive-down"),
         ("drive-full", "store-full"),
+        ("keys", "keys-unchecked"),
         ("database-disk-low", "database-disk-full"),
     ],
 )
@@ -141,6 +142,44 @@ def test_an_all_clear_waits_for_a_new_problem_of_the_same_kind(world):
     assert "Resolved [keys]: A." in world.bodies[-1]
     assert not any("No problem is left" in body for body in world.bodies)
     assert world.lasts(100) == ["resolved: keys"]
+
+
+def test_no_problem_is_left_only_if_the_last_check_found_none(world):
+    world.lasts(100, DRIVE)
+    assert world.lasts(100, EXPIRING) == ["resolved: drive-down", "warning: certificate"]
+    assert "No problem is left" not in world.bodies[-2]
+    assert world.lasts(100) == ["resolved: certificate"]
+    assert "No problem is left" in world.bodies[-1]
+
+
+def test_a_start_that_waits_clears_nothing(world):
+    world.lasts(100, DRIVE)
+    waiting = Problem(State.STOPPED, "It waits.", "", "start-waiting")
+    assert world.lasts(200, waiting) == ["stopped: start-waiting"]
+
+
+def test_a_record_with_the_number_of_disks_in_its_key_is_continued(world):
+    one_disk, record = replace(ONE_COPY, subject="1"), world.home / "0"
+    world.lasts(100, one_disk)
+    old = record.read_text().replace('"no-redundancy":', '"no-redundancy:1":')
+    assert old != record.read_text()
+    record.write_text(old)
+    world.hosts.clear()
+    world.add_host()
+    assert world.lasts(200, one_disk) == []
+    assert world.lasts(200) == ["resolved: no-redundancy"]
+
+
+def test_a_cluster_warns_again_when_a_new_disk_ends_an_acknowledgement(world, redis_url):
+    world.hosts.clear()
+    for _ in range(3):
+        world.add_host(lambda: SentByPeers(redis_url))
+    before, after, later = (replace(ONE_COPY, subject=random_hex(8)) for _ in range(3))
+    assert world.lasts(100, before) == ["warning: no-redundancy"]
+    assert world.lasts(100, acknowledged=[before]) == []
+    assert world.lasts(100, after) == ["warning: no-redundancy"]
+    assert world.lasts(100, later) == []
+    assert world.lasts(100) == ["resolved: no-redundancy"]
 
 
 def test_a_copy_sends_no_heartbeat(world):
