@@ -48,32 +48,32 @@ class SentByPeers:
         """When another host has told of it, or 0."""
         if self._is_left_to_speaker(problem):
             return clock.timestamp()
-        rank, at = self._read(address, problem)
-        return at if rank >= problem.level.rank else 0.0
+        rank, at, subject = self._read(address, problem)
+        # A new subject ends an acknowledgement, and the earlier note must not hide that warning.
+        return at if rank >= problem.level.rank and subject == problem.subject else 0.0
 
     def has_cleared(self, address: Address, problem: Problem, *, since: float) -> bool:
         """Whether another host has told of its end."""
-        rank, at = self._read(address, problem)
+        rank, at, _ = self._read(address, problem)
         return self._is_left_to_speaker(problem) or (not rank and at > since)
 
     def record(self, address: Address, problem: Problem, level: State) -> None:
         if self._is_shared:
             with suppress(RedisError, OSError):
-                note = json.dumps([level.rank, clock.timestamp()])
+                note = json.dumps([level.rank, clock.timestamp(), problem.subject])
                 self._redis.set(_key(address, problem), note, ex=_KEEP_S)
 
     def _is_left_to_speaker(self, problem: Problem) -> bool:
         return not (self._is_shared or self._is_speaker or problem.kind.is_local)
 
-    def _read(self, address: Address, problem: Problem) -> tuple[int, float]:
+    def _read(self, address: Address, problem: Problem) -> tuple[int, float, str]:
         with suppress(RedisError, OSError):
             if self._is_shared and (note := self._redis.get(_key(address, problem))):
-                rank, at = json.loads(note)
-                return rank, at
-        return 0, 0.0
+                rank, at, *subject = json.loads(note)
+                return rank, at, subject[0] if subject else problem.subject
+        return 0, 0.0, ""
 
 
 def _key(address: Address, problem: Problem) -> str:
     host = f"{socket.gethostname()}{config().home}" if problem.kind.is_local else ""
-    # The note from before an acknowledgement must not hold back the warning after its end.
-    return f"objstore:health:{address.id}:{host}:{problem.acknowledgement_key}"
+    return f"objstore:health:{address.id}:{host}:{problem.key}"

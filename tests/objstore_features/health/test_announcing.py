@@ -179,7 +179,10 @@ def test_a_cluster_warns_again_when_a_new_disk_ends_an_acknowledgement(world, re
     assert world.lasts(100, acknowledged=[before]) == []
     assert world.lasts(100, after) == ["warning: no-redundancy"]
     assert world.lasts(100, later) == []
-    assert world.lasts(100) == ["resolved: no-redundancy"]
+    other = replace(EXPIRING, subject=random_hex(8))
+    assert world.lasts(100, later, other) == ["warning: certificate"]
+    assert world.lasts(100, other) == ["resolved: no-redundancy"]
+    assert world.lasts(100, after, other) == ["warning: no-redundancy"]
 
 
 def test_a_copy_sends_no_heartbeat(world):
