@@ -58,6 +58,8 @@ class Outbox:
         self._saved, self._saved_at = b"{}", 0.0
         self._not_before: dict[str, float] = {}
         self._attempts: dict[str, int] = {}
+        # By the id of an address and the key of a problem: when it ended or was acknowledged.
+        self._closed_at: dict[tuple[str, str], float] = {}
         # By the name of an address: why its last message was not delivered.
         self.errors: dict[str, str] = {}
         # When a message that had to wait can be sent.
@@ -85,10 +87,10 @@ class Outbox:
         self, addresses: Sequence[Address], tracker: Tracker, acknowledged: Collection[str] = ()
     ) -> None:
         """Send at most one message to each address. An acknowledged problem gets no all-clear."""
-        self._told = {
-            one.id: {k: v for k, v in self._told.get(one.id, {}).items() if k not in acknowledged}
-            for one in addresses
-        }
+        self._told = {one.id: self._told.get(one.id, {}) for one in addresses}
+        for address in addresses:
+            for key in self._told[address.id].keys() & set(acknowledged):
+                self._close(address, key)
         now = clock.monotonic()
         due = [one for one in addresses if self._not_before.get(one.id, 0) <= now]
         if due := [one for one in due if self._news(one, tracker)]:
@@ -136,18 +138,26 @@ class Outbox:
                     told[one.key] = _Told(one, clock.timestamp())
                     peers.record(address, one, one.level)
                 for one in news.ended:
-                    del told[one.key]
+                    self._close(address, one.key)
                     peers.record(address, one, State.HEALTHY)
 
     def _learn(self, address: Address, news: _News, peers: SentByPeers) -> None:
         """Count as sent what another host has sent."""
         told = self._told[address.id]
         for one in (*news.began, *news.reminded):
-            if at := peers.announced_at(address, one):
+            # A note outlives an acknowledgement, and an all-clear sent while Redis was away.
+            at = peers.announced_at(address, one)
+            if at and at >= self._closed_at.get((address.id, one.key), 0):
                 told[one.key] = _Told(one, at)
         for one in news.ended:
             if peers.has_cleared(address, one, since=told[one.key].at):
-                del told[one.key]
+                self._close(address, one.key)
+
+    def _close(self, address: Address, key: str) -> None:
+        del self._told[address.id][key]
+        now = clock.timestamp()
+        recent = {k: at for k, at in self._closed_at.items() if now - at < REMIND_AFTER_S}
+        self._closed_at = recent | {(address.id, key): now}
 
     def _note_attempt(self, address: Address, error: str) -> None:
         attempts, pause_s = self._attempts.pop(address.id, 0) + 1, GROUP_S

@@ -185,6 +185,20 @@ def test_a_cluster_warns_again_when_a_new_disk_ends_an_acknowledgement(world, re
     assert world.lasts(100, after, other) == ["warning: no-redundancy"]
 
 
+@pytest.mark.parametrize("is_acknowledged", [False, True])
+def test_a_stale_note_in_redis_hides_no_warning(world, redis_url, is_acknowledged):
+    world.hosts.clear()
+    url, problem = redis_url, Problem(State.WARNING, "One copy.", "", "keys", random_hex(8))
+    for _ in range(1 + is_acknowledged):
+        world.add_host(lambda: SentByPeers(url))
+    assert world.lasts(100, problem) == ["warning: keys"]
+    url = ""
+    ended = world.lasts(100, acknowledged=[problem] * is_acknowledged)
+    assert ended == ([] if is_acknowledged else ["resolved: keys"])
+    url = redis_url
+    assert world.lasts(100, problem) == ["warning: keys"]
+
+
 def test_a_copy_sends_no_heartbeat(world):
     world.hosts[0]._is_copy = True
     world.lasts(100)
