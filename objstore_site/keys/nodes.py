@@ -62,10 +62,16 @@ class NodeState:
         return f"{self.name} ({self.address})"
 
 
-def survey(*, down: Collection[str] = ()) -> list[NodeState]:
-    """Ask every node that has a drive which was not removed, except those known to be `down`."""
+def registered() -> list[NodeState]:
+    """Every node that has a drive which was not removed, without asking it."""
     in_use = Drive.objects.exclude(state=Drive.State.REMOVED).values("node")
-    nodes = list(Node.objects.filter(pk__in=in_use).order_by("name").values_list("name", "address"))
+    nodes = Node.objects.filter(pk__in=in_use).order_by("name")
+    return [NodeState(name, address) for name, address in nodes.values_list("name", "address")]
+
+
+def survey(*, down: Collection[str] = ()) -> list[NodeState]:
+    """Ask every registered node, except those known to be `down`."""
+    nodes = registered()
 
     async def ask(name: str, address: str) -> NodeState:
         if name in down:
@@ -73,7 +79,7 @@ def survey(*, down: Collection[str] = ()) -> list[NodeState]:
         return await _describe(name, address)
 
     async def ask_all() -> list[NodeState]:
-        return await asyncio.gather(*(ask(name, address) for name, address in nodes))
+        return await asyncio.gather(*(ask(node.name, node.address) for node in nodes))
 
     return asyncio.run(ask_all())
 

@@ -2,7 +2,7 @@
 
 from __future__ import annotations
 
-from collections.abc import Iterator, Sequence
+from collections.abc import Collection, Iterator, Sequence
 from urllib.parse import urlsplit
 
 from objstore_core.base import key_files
@@ -15,6 +15,14 @@ from objstore_site.keys import nodes, on_drives
 from objstore_site.keys.nodes import NodeState
 from objstore_site.keys.status import EXPORT
 from objstore_site.status.report import Problem, Report, State
+
+
+def survey_keys(report: Report, config: Config, ask: Collection[str]) -> None:
+    """Like `add_keys`, with the answers of the nodes named in `ask`."""
+    states = nodes.registered()
+    if ask:
+        states = nodes.survey(down=[node.name for node in states if node.name not in ask])
+    add_keys(report, config, states)
 
 
 def add_keys(report: Report, config: Config, states: Sequence[NodeState]) -> None:

@@ -15,11 +15,9 @@ from objstore_core.base.errors import ConfigurationError, StoreError
 from objstore_core.base.readiness_codes import ReadinessCode
 from objstore_features.health import acknowledgements
 from objstore_site import locks
-from objstore_site.home import membership, record
-from objstore_site.keys import nodes as key_nodes
+from objstore_site.home import record
 from objstore_site.processes import listeners, readiness, safety
 from objstore_site.status import features, records
-from objstore_site.status.keys import add_keys
 from objstore_site.status.report import Problem, Report, State
 from objstore_site.status.storage import add_storage
 from storage_nodes.cluster import status as cluster_status
@@ -151,13 +149,7 @@ def _add_cluster(report: Report, config: Config, may_scan: bool) -> Problem | No
     add_storage(report, cluster, serving)
     if report.survives and spare is not None:
         report.survives = {unit: min(count, spare) for unit, count in report.survives.items()}
-    try:
-        if membership.read(config.home):
-            down = {node["name"] for node in cluster["nodes"]} - serving.keys()
-            add_keys(report, config, key_nodes.survey(down=down))
-    except (StoreError, DatabaseError) as error:
-        text = f"The keys were not checked: {error}"
-        report.problems.append(Problem(State.WARNING, text, _DOCTOR, "keys-unchecked"))
+    records.check_keys(report, config, ask=serving.keys())
     return None
 
 

@@ -2,18 +2,23 @@
 
 from __future__ import annotations
 
-from collections.abc import Iterator
+from collections.abc import Collection, Iterator
 from datetime import timedelta
+from importlib import import_module
 from typing import Any
+
+from django.db import DatabaseError
 
 from buckets import conflicts
 from objects.services.reports import availability
 from objstore_core.base import notices
 from objstore_core.base.config import Config
 from objstore_core.base.config import config as current_config
+from objstore_core.base.errors import StoreError
 from objstore_features.backup import status as backup_status
 from objstore_features.backup import window
 from objstore_features.health.problems import level_of, subject_of
+from objstore_site.home import membership
 from objstore_site.hosts import certificate
 from objstore_site.processes import listeners
 from objstore_site.recovery import findings as backup_findings
@@ -41,6 +46,7 @@ def problems() -> list[Problem]:
     up = (one["name"] for one in cluster["nodes"] if one["state"] != "down")
     add_storage(report, cluster, dict.fromkeys(up, drives))
     add_service(report, config, cluster)
+    check_keys(report, config, ask=())
     return [*report.problems, *of_home(config)]
 
 
@@ -77,6 +83,16 @@ def add_service(report: Report, config: Config, cluster: dict[str, Any]) -> None
         level = level_of(found.level == "error")
         report.problems.append(Problem(level, found.problem, found.fix, code))
     report.problems += features.problems()
+
+
+def check_keys(report: Report, config: Config, *, ask: Collection[str]) -> None:
+    """Add where a cluster's keys are kept. Only the nodes named in `ask` are contacted."""
+    try:
+        if membership.read(config.home):
+            import_module("objstore_site.status.keys").survey_keys(report, config, ask)
+    except (StoreError, DatabaseError) as error:
+        text, fix = f"The keys were not checked: {error}", "Run `objstore doctor`."
+        report.problems.append(Problem(State.WARNING, text, fix, "keys-unchecked"))
 
 
 def _of_drives(cluster: dict[str, Any]) -> Iterator[Problem]:

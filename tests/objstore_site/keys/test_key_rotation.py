@@ -31,9 +31,12 @@ from objstore_core.tenants.keyring import keyring
 from objstore_core.tenants.models import AccessKey, SecondFactor
 from objstore_features.events import targets
 from objstore_features.events.senders import Destination
+from objstore_features.health import acknowledgements
 from objstore_features.identity import host_keys
 from objstore_features.replication.models import Remote
 from objstore_features.replication.peers.remote_client import secret_of
+from objstore_site.home import membership
+from objstore_site.home.membership import Membership
 from objstore_site.keys import exporting, nodes, resealing, rotation, status
 from objstore_site.status import keys as status_keys
 from objstore_site.status.report import Report
@@ -288,6 +291,31 @@ def test_status_warns_of_a_cluster_with_one_host_and_no_export(hosts, tmp_path, 
         assert "Warning" not in found
     exported = [keys_of(hosts[1], kind).fingerprints[-1] for kind in Kind]
     assert text(first, replace(second, exported=exported)).endswith("have been exported.")
+
+
+def test_the_dashboard_has_a_clusters_key_warnings_without_asking_its_nodes(
+    hosts, tmp_path, monkeypatch
+):
+    monkeypatch.setattr(status_keys, "remembered_drives", lambda home: [tmp_path / "disk"])
+    monkeypatch.setattr(nodes, "_describe", None)
+
+    def codes():
+        return {one.code for one in acknowledgements.recorded().open if "keys" in one.code}
+
+    audit.record("test", "cluster.remove_host", "gone")
+    assert codes() == set()
+    monkeypatch.setattr(membership, "read", lambda home: Membership(address="127.0.0.1", zone="z"))
+    assert codes() == {"keys", "keys-on-removed-host"}
+    exporting.export_keys(config(), tmp_path / "export", "a passphrase", overwrite=False)
+    assert codes() == {"keys-on-removed-host"}
+    path_of(hosts[0], Kind.MASTER).write_text("damaged")
+    assert "keys-unchecked" in codes()
+
+
+def test_status_asks_only_the_nodes_that_answered_for_their_keys(hosts):
+    for asked, count in ((["a"], "1 host"), ([], "0 hosts")):
+        status_keys.survey_keys(report := Report(home=""), config(), asked)
+        assert f"found on {count}" in report.keys
 
 
 def test_status_names_a_removed_host_until_both_keys_are_rotated_without_it(hosts):
