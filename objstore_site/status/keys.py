@@ -9,12 +9,13 @@ from objstore_core.base import key_files
 from objstore_core.base.config import Config
 from objstore_core.base.key_files import Kind, Phase
 from objstore_core.tenants.models import Audit
-from objstore_features.health.problems import subject_of
+from objstore_site.home import membership
 from objstore_site.home.drives import remembered_drives
 from objstore_site.keys import nodes, on_drives
 from objstore_site.keys.nodes import NodeState
 from objstore_site.keys.status import EXPORT
 from objstore_site.status.report import Problem, Report, State
+from storage_nodes.models import Node
 
 
 def survey_keys(report: Report, config: Config, ask: Collection[str]) -> None:
@@ -48,6 +49,10 @@ def add_keys(report: Report, config: Config, states: Sequence[NodeState]) -> Non
     if on_drives.is_enabled(config):
         return
     report.keys += " You need one if every home is lost."
+    host = membership.read(config.home)
+    own = (host and host.node) or membership.FIRST_NODE
+    if own not in (node.name for node in states) and Node.objects.filter(name=own).exists():
+        return  # this host's drives were removed, so the remaining nodes are on another host
     is_alone = len({urlsplit(node.address).hostname for node in states}) == 1
     drives = remembered_drives(config.home)
     if is_alone and not all(drive.is_relative_to(config.home) for drive in drives):
@@ -55,7 +60,7 @@ def add_keys(report: Report, config: Config, states: Sequence[NodeState]) -> Non
             f"The keys are only in {config.crypto.master_key_file.parent}, because the cluster has"
             " no other host. If that disk fails, all access keys and encrypted objects are lost."
         )
-        report.problems.append(Problem(State.WARNING, problem, EXPORT, "keys", subject_of(problem)))
+        report.problems.append(Problem(State.WARNING, problem, EXPORT, "keys", own))
 
 
 def _removed_hosts() -> Iterator[Problem]:

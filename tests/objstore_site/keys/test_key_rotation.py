@@ -312,6 +312,25 @@ def test_the_dashboard_has_a_clusters_key_warnings_without_asking_its_nodes(
     assert "keys-unchecked" in codes()
 
 
+def test_only_the_host_that_is_alone_warns_whatever_its_home_is_called(
+    hosts, tmp_path, monkeypatch
+):
+    monkeypatch.setattr(status_keys, "remembered_drives", lambda home: [tmp_path / "disk"])
+    Drive.objects.filter(node__name="b").update(state=Drive.State.REMOVED)
+
+    def warnings_on(node):
+        host = Membership(address="127.0.0.1", zone="z", node=node)
+        monkeypatch.setattr(membership, "read", lambda home: host)
+        status_keys.survey_keys(report := Report(home=""), config(), ())
+        return [one.acknowledgement_key for one in report.problems]
+
+    assert warnings_on("b") == []
+    [warning] = warnings_on("a")
+    (tmp_path / "link").symlink_to(hosts[0].home)
+    with override(crypto={"master_key_file": tmp_path / "link" / "keys" / "master.key"}):
+        assert warnings_on("a") == [warning]
+
+
 def test_status_asks_only_the_nodes_that_answered_for_their_keys(hosts):
     for asked, count in ((["a"], "1 host"), ([], "0 hosts")):
         status_keys.survey_keys(report := Report(home=""), config(), asked)
