@@ -24,6 +24,7 @@ from objstore_core.base.version import VERSION
 from objstore_site.embedded import startup_progress
 from objstore_site.embedded.servers import max_connections
 from objstore_site.failover import (
+    absent_standbys,
     certificates,
     damage_mark,
     etcd,
@@ -56,6 +57,7 @@ from objstore_site.failover.relay import RedisRelay
 from objstore_site.failover.reports import Report, View, health_of, view_file
 from objstore_site.failover.roster import Host, Profile, Roster
 from objstore_site.failover.site import Site, replace_quickly
+from objstore_site.failover.stranded import StrandedStandby
 from objstore_site.failover.stuck_clients import StuckClients
 from objstore_site.failover.watchdog_link import WatchdogLink
 from objstore_site.failover.witness import Witness
@@ -82,13 +84,15 @@ class Agent:
         self._patroni = patroni = guards.Patroni(session, profile.address)
         self._coordinator = Coordinator(self._etcd, patroni.configure)
         self._fence = Fence(site, Etcd(session), patroni)
-        self._recloner = Recloner(site, self._etcd)
+        self._recloner, self._stranded = Recloner(site, self._etcd), StrandedStandby(site)
         self._damage = DamageMonitor(site)
         self._write_test, self.disk_faults = WriteTest(site), DiskFaults()
         self._stuck_clients = StuckClients(site.config.home)
         self._prober, self._witness = Prober(profile.name, session), Witness(site)
         self._recovery: startup_progress.Progress | None = None
         self._state = DatabaseState()
+        # A copy can go back in time only while its host is stopped.
+        self._has_database_run = False
         self.positions = PositionTracker(site)
         # What etcd held at the last look; None without a quorum.
         self._keys: dict[str, Entry] | None = None
@@ -116,6 +120,8 @@ class Agent:
     def report(self) -> Report:
         state = self._state
         activity = f"{self._recovery.text}." if self._recovery else self._recloner.activity
+        if failure := self._stranded.failure:
+            activity = f"It is kept until it has been compared with the primary. {failure}"
         health = self._prober.health(self.roster, self.peers.fresh(), activity)
         health = replace(
             health, disk_faults=self.disk_faults.fresh(), other_stores=self._other_stores
@@ -152,6 +158,7 @@ class Agent:
             is_verified=not mark and self._damage.verified_timeline == state.timeline > 0,
             verified_at=self._damage.verified_at,
             is_cloning=self._recloner.is_cloning,
+            awaits_comparison=self._stranded.awaits_comparison,
             can_write=self._write_test.can_write,
             is_steady=self._write_test.is_steady,
             password=rotation.progress(self.site.membership.cluster_password, self.site.rotation),
@@ -288,6 +295,7 @@ class Agent:
         if is_member and self.roster.is_ha:
             self._has_been_member.set()
         self._state = await self._database.state() if is_member else DatabaseState()
+        self._has_database_run = self._has_database_run or bool(self._state.received_lsn)
         await self.positions.update_soon(self._state, self.roster.epoch)
         is_starting = is_member and not self._state.received_lsn
         self._recovery = startup_progress.observe(self.site.home.database) if is_starting else None
@@ -312,6 +320,14 @@ class Agent:
             await succession.restore_voters(
                 self._etcd, self._keys or {}, self.roster, self._reports()
             )
+            if silent := self._unrecorded_standbys():
+                await absent_standbys.record(self._etcd, self._keys or {}, silent)
+            self._stranded.poll(self._state, self.report(), primary, self._reports())
+            is_awaited = self.site.name in absent_standbys.recorded(self._keys or {})
+            try:
+                await self._stranded.record(self._state, is_awaited=is_awaited)
+            except OSError as error:
+                self._log_failure(error)
             await self._recloner.check(self._observation(primary))
         async with self._changing:
             if self.is_coordinator:
@@ -325,8 +341,25 @@ class Agent:
                 await succession.vouch(
                     self._etcd, self._keys or {}, self.site, self.roster, self._state.standbys
                 )
+                await absent_standbys.release(
+                    self._etcd, self._keys or {}, self.report(), self._reports()
+                )
                 await self._coordinate(keeps_anchor=keeps_anchor)
                 await self._update_defaults()
+
+    def _unrecorded_standbys(self) -> set[str]:
+        if self._has_database_run:
+            return set()
+        return absent_standbys.unrecorded(self.site.name, self._keys or {}, self._reports())
+
+    def _holds_patroni(self, reports: dict[str, Report]) -> bool:
+        name, keys, data = self.site.name, self._keys or {}, self.site.home.database
+        is_standby = (data / "standby.signal").exists()
+        if succession.would_lose_commits(name, keys, reports, is_standby=is_standby):
+            return True
+        if not self._has_database_run and succession.lacks_recorded_wal(reports[name], keys, data):
+            return True
+        return bool(self._unrecorded_standbys())
 
     def _observation(self, primary: Report | None) -> Observation:
         is_silent = not self._state.received_lsn
@@ -396,6 +429,7 @@ class Agent:
                 etcd.CLONING,
                 etcd.DEFAULTS,
                 etcd.HISTORY,
+                etcd.STATUS,
                 etcd.STRICT,
             )
             if etcd.ROSTER in keys:
@@ -471,12 +505,7 @@ class Agent:
             repair_advice=primary.repair_advice if primary else "",
             wants_rebuild=repair is not None and repair.action is Action.REBUILD,
             lists_only_itself=cluster.listed_hosts == cluster.listed_as != "",
-            holds_patroni=succession.would_lose_commits(
-                site.name,
-                self._keys or {},
-                reports,
-                is_standby=(site.home.database / "standby.signal").exists(),
-            ),
+            holds_patroni=self._holds_patroni(reports),
         )
         replace_quickly(view_file(site.config.home), msgspec.json.encode(view))
         if primary is not None:

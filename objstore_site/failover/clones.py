@@ -12,12 +12,16 @@ from collections.abc import Iterator
 from contextlib import contextmanager
 from pathlib import Path
 
+from objstore_core.base import clock
+from objstore_core.base.io.files import replace_durably
 from objstore_site.embedded import wal
 from objstore_site.failover import damage_mark
 from objstore_site.failover.site import Site
 from objstore_site.home import database_path
 
 _UNFINISHED, _VERIFIED, _REPLACED, _DISCARDED = "cloning", "cloned", "replaced", "discarded"
+# A file in a data directory that has commits of its own.
+_KEEP = "objstore_keep"
 
 
 def unfinished(site: Site) -> Path:
@@ -69,6 +73,29 @@ def finish_swap(site: Site) -> None:
         database_path.sync_directory(data.parent)
         damage_mark.clear(site)
     shutil.rmtree(_beside(site, _DISCARDED), ignore_errors=True)
+
+
+def keep_after_swap(site: Site) -> None:
+    """The present data directory is not deleted when a clone has replaced it."""
+    data = site.home.database
+    replace_durably(data / _KEEP, "", like=(data / "PG_VERSION").stat())
+
+
+def is_kept(site: Site) -> bool:
+    return (site.home.database / _KEEP).exists()
+
+
+def retire_replaced(site: Site) -> Path | None:
+    """Delete the copy that a clone has replaced, or return the name under which it is kept."""
+    if (replaced(site) / _KEEP).exists():
+        return replaced(site).rename(dated(site.home.database))
+    discard(site, replaced(site))
+    return None
+
+
+def dated(data: Path) -> Path:
+    """The name of a data directory that is set aside now."""
+    return data.with_name(f"{data.name}.{clock.now():%Y%m%dT%H%M%S.%f}")
 
 
 def discard_unused(site: Site) -> None:

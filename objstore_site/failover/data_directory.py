@@ -13,7 +13,6 @@ from contextlib import suppress
 from dataclasses import replace
 from pathlib import Path
 
-from objstore_core.base import clock
 from objstore_core.base.io.files import replace_durably
 from objstore_site.embedded import wal
 from objstore_site.embedded.postgres import EmbeddedPostgres, create_database
@@ -58,7 +57,7 @@ def set_aside(site: Site, name: Path | None = None) -> Path | None:
         with suppress(OSError):
             data.rmdir()
         return None
-    return data.rename(name or _dated(data))
+    return data.rename(name or clones.dated(data))
 
 
 def _settle(site: Site) -> None:
@@ -67,11 +66,7 @@ def _settle(site: Site) -> None:
     clones.finish_swap(site)
     clones.discard_unused(site)
     if clones.replaced(site).exists():
-        clones.replaced(site).rename(_dated(site.home.database))
-
-
-def _dated(data: Path) -> Path:
-    return data.with_name(f"{data.name}.{clock.now():%Y%m%dT%H%M%S.%f}")
+        clones.replaced(site).rename(clones.dated(site.home.database))
 
 
 def has_copy(site: Site, of_epoch: int) -> bool:
@@ -105,7 +100,7 @@ def replace_database(site: Site, fill: Callable[[], None]) -> Path | None:
     """
     _settle(site)
     data = site.home.database
-    former = _dated(data) if data.is_dir() and any(data.iterdir()) else None
+    former = clones.dated(data) if data.is_dir() and any(data.iterdir()) else None
     site.directory.mkdir(mode=0o711, exist_ok=True)
     record = {"former": former and former.name, "epoch": epoch(site)}
     replace_durably(site.directory / _REPLACING, json.dumps(record) + "\n")

@@ -2,8 +2,9 @@
 
 from __future__ import annotations
 
+import json
 from base64 import b64decode, b64encode
-from collections.abc import Sequence
+from collections.abc import Mapping, Sequence
 from dataclasses import dataclass
 from typing import Any
 
@@ -17,6 +18,8 @@ LEADER, PATRONI_CONFIG = f"{PREFIX}leader", f"{PREFIX}config"
 # Which standbys have every commit.
 SYNC = f"{PREFIX}sync"
 HISTORY = f"{PREFIX}history"
+# Has the position that the last primary had flushed, as `optime`.
+STATUS = f"{PREFIX}status"
 # Outside Patroni's own prefix, whose changes wake it.
 ROSTER = "/objstore/roster"
 # The member whose turn it is to be cloned again, and the defaults last given to Patroni.
@@ -35,6 +38,11 @@ class Entry:
     value: bytes
     revision: int
     lease: int = 0
+
+
+def parsed(keys: Mapping[str, Entry], key: str) -> Any:
+    """The JSON value of a key; an empty object if it is missing."""
+    return json.loads(keys.get(key, Entry(b"", 0)).value or b"{}")
 
 
 @dataclass(frozen=True)

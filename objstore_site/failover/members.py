@@ -202,6 +202,7 @@ def _postgresql(site: Site, roster: Roster, pem: str) -> dict[str, Any]:
         ],
         # With a slot, a clone's stream of WAL could confirm commits as if it were a standby.
         "basebackup": ["no-slot", {"checkpoint": "fast"}],
+        "no_rewind_if_exists": str(site.standby_file),  # see `patroni_main.py`
         # Patroni would delete the only copy here before it has another. The agent clones instead.
         "remove_data_directory_on_rewind_failure": False,
         "remove_data_directory_on_diverged_timelines": False,

@@ -9,6 +9,7 @@ no agent, so that form adds `rollback_guard.py`.
 from __future__ import annotations
 
 import logging
+import os
 import sys
 from collections.abc import Collection, Iterator
 
@@ -17,6 +18,7 @@ from patroni import global_config, ha
 from patroni.__main__ import main
 from patroni.collections import CaseInsensitiveSet
 from patroni.dcs import Member
+from patroni.postgresql.rewind import Rewind
 from patroni.postgresql.sync import SyncHandler
 from patroni.quorum import QuorumStateResolver, Transition
 
@@ -66,6 +68,15 @@ class CatchUpResolver(QuorumStateResolver):
             yield transition
 
 
+class KeepingRewind(Rewind):
+    """A standby's diverged commits may be acknowledged ones, so `stranded.py` deals with it."""
+
+    @property
+    def enabled(self) -> bool:
+        mark = self._postgresql.config.get("no_rewind_if_exists")
+        return super().enabled and not (mark and os.path.exists(mark))
+
+
 class VotingHa(ha.Ha):
     """The named candidate of a switchover needs the same votes as any other successor."""
 
@@ -106,7 +117,7 @@ class VotingHa(ha.Ha):
 # As PID 1, Patroni runs in a child of `multiprocessing`, which may import this module afresh.
 if __name__ in ("__main__", "__mp_main__"):
     vars(patroni.postgresql).update(SyncHandler=RecheckingSyncHandler)
-    vars(ha).update(QuorumStateResolver=CatchUpResolver, Ha=VotingHa)
+    vars(ha).update(QuorumStateResolver=CatchUpResolver, Ha=VotingHa, Rewind=KeepingRewind)
     if __spec__:
         from objstore_site.failover.rollback_guard import RollbackGuard
 

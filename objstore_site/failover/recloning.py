@@ -75,8 +75,9 @@ class Recloner:
             if state.is_streaming and clones.replaced(self._site).exists():
                 if not _is_caught_up(now):
                     return
-                log.warning("The clone is streaming, so the copy that it replaced is deleted")
-                await asyncio.to_thread(clones.discard, self._site, clones.replaced(self._site))
+                kept = await asyncio.to_thread(clones.retire_replaced, self._site)
+                fate = f"kept in {kept}" if kept else "deleted"
+                log.warning("The clone is streaming, so the copy that it replaced is %s", fate)
             await self._give_up(now, "")
         elif now.own.is_failover_paused:
             await self._give_up(now, "It is not cloned again while Patroni is paused.")
@@ -105,6 +106,9 @@ class Recloner:
             await Source(self._site, primary.profile.address).test_replication()
         except CloneError as error:
             await self._give_up(now, str(error))
+            return False
+        if now.own.awaits_comparison and not self.is_cloning:
+            self._stalled.duration_s(True)
             return False
         if now.own.wal_timeline > primary.wal_timeline > 0:
             await self._give_up(now, "Its copy has a later timeline than the primary, and is kept.")

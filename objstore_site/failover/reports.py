@@ -85,6 +85,8 @@ class Report(msgspec.Struct, frozen=True, kw_only=True):
     health: Health | None = None
     # Whether it is this host's turn to be cloned again.
     is_cloning: bool = False
+    # Whether its standby does not stream, and may have commits that the primary lacks.
+    awaits_comparison: bool = False
     # The password that this host's servers run with. None from a release that cannot rotate it.
     password: Progress | None = None
     # What a check has found in this host's copy of the database.

@@ -63,6 +63,11 @@ class Site:
         return self.home.run / "paused"
 
     @property
+    def standby_file(self) -> Path:
+        """Exists if this host has streamed since it was last the primary."""
+        return self.directory / "was-standby"
+
+    @property
     def postgres_sockets(self) -> Path:
         return self.home.sockets() / "postgresql"
 

@@ -10,10 +10,21 @@ from __future__ import annotations
 import json
 import logging
 from collections.abc import Iterable, Mapping
-from typing import Any
+from pathlib import Path
 
+from objstore_site.embedded import wal
 from objstore_site.failover import strictness
-from objstore_site.failover.etcd import HISTORY, LEADER, PATRONI_CONFIG, STRICT, SYNC, Entry, Etcd
+from objstore_site.failover.etcd import (
+    HISTORY,
+    LEADER,
+    PATRONI_CONFIG,
+    STATUS,
+    STRICT,
+    SYNC,
+    Entry,
+    Etcd,
+    parsed,
+)
 from objstore_site.failover.reports import Report, Standby
 from objstore_site.failover.roster import Roster
 from objstore_site.failover.selection import MEMBERS
@@ -34,7 +45,7 @@ async def vouch(
     also taken back if a replication client that is no member confirms commits, as any may while
     Patroni names no standby.
     """
-    sync, record = _parsed(keys, SYNC), keys.get(STRICT, Entry(b"", 0))
+    sync, record = parsed(keys, SYNC), keys.get(STRICT, Entry(b"", 0))
     has_voter = sync.get("leader") == site.name and sync.get("sync_standby")
     confirming = {one.name for one in standbys if one.is_synchronous}
     strangers = confirming - {host.name[:_NAME_LENGTH] for host in roster.members}
@@ -50,7 +61,7 @@ async def vouch(
 async def restore_voters(
     etcd: Etcd, keys: Mapping[str, Entry], roster: Roster, reports: Mapping[str, Report]
 ) -> None:
-    sync, settings = _parsed(keys, SYNC), _parsed(keys, PATRONI_CONFIG)
+    sync, settings = parsed(keys, SYNC), parsed(keys, PATRONI_CONFIG)
     lost = sync.get("leader")
     if LEADER in keys or not lost or sync.get("sync_standby") or settings.get("pause"):
         return
@@ -74,7 +85,7 @@ def would_lose_commits(
     which that copy seems to be ahead. So it starts only once another member has the lease.
     """
     own, leader = reports[name], keys.get(LEADER, Entry(b"", 0)).value.decode()
-    is_trusted = name in (leader, _parsed(keys, SYNC).get("leader"))
+    is_trusted = name in (leader, parsed(keys, SYNC).get("leader"))
     if own.roster.anchor or own.is_primary or leader not in ("", name):
         return False
     if is_standby and not is_trusted:
@@ -82,6 +93,22 @@ def would_lose_commits(
     names = (host.name for host in own.roster.members if host.name != name)
     others = [(one.wal_timeline, one.wal_lsn) for one in map(reports.get, names) if one]
     return not others or max(others) > (own.wal_timeline, own.wal_lsn)
+
+
+def lacks_recorded_wal(own: Report, keys: Mapping[str, Entry], data: Path) -> bool:
+    """Whether this host was the last primary, and etcd shows that it had got further."""
+    name, leader = own.profile.name, keys.get(LEADER, Entry(b"", 0)).value.decode()
+    if own.roster.anchor or parsed(keys, SYNC).get("leader") != name or leader not in ("", name):
+        return False
+    if own.wal_timeline != _timeline(keys):
+        return own.wal_timeline < _timeline(keys)
+    # A standby can take the lease without the last WAL, which no commit has waited for.
+    if (data / "standby.signal").exists():
+        return False
+    lsn = int(parsed(keys, STATUS).get("optime", 0))
+    return lsn > own.wal_lsn and not wal.has_unfinished_record(
+        data, own.wal_timeline, own.wal_lsn, lsn
+    )
 
 
 def _are_comparable(standbys: list[Report], timeline: int) -> bool:
@@ -95,9 +122,5 @@ def _are_comparable(standbys: list[Report], timeline: int) -> bool:
 
 def _timeline(keys: Mapping[str, Entry]) -> int:
     """That of the last primary. Each line of the history begins with a timeline that has ended."""
-    history = _parsed(keys, HISTORY)
+    history = parsed(keys, HISTORY)
     return int(history[-1][0]) + 1 if history else 1
-
-
-def _parsed(keys: Mapping[str, Entry], key: str) -> Any:
-    return json.loads(keys.get(key, Entry(b"", 0)).value or b"{}")

@@ -88,6 +88,10 @@ def _obstacle(survey: Survey) -> str:
     absent += [name for name, one in survey.reports.items() if one.roster.epoch != roster.epoch]
     if absent:
         return f"These hosts have not returned: {', '.join(absent)}."
+    if waiting := [name for name, one in survey.reports.items() if one.awaits_comparison]:
+        return (
+            f"These standbys may have more changes, and are compared first: {', '.join(waiting)}."
+        )
     if roster.recovering:
         return f"A recovery has begun on {roster.recovering}."
     if any(one.is_failover_paused for one in survey.reports.values()):

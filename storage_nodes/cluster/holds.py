@@ -2,7 +2,7 @@
 
 from __future__ import annotations
 
-from collections.abc import Collection
+from collections.abc import Collection, Sequence
 from dataclasses import dataclass
 from typing import Any
 
@@ -23,9 +23,11 @@ class Hold:
     unverified: list[int]
     refuses_requests: bool = False
     damage: str = ""
+    # The hosts whose standbys were away when the primary last started.
+    absent_standbys: Sequence[str] = ()
 
     def __bool__(self) -> bool:
-        return bool(self.is_critical or self.unverified)
+        return bool(self.is_critical or self.unverified or self.absent_standbys)
 
     @property
     def is_critical(self) -> bool:
@@ -39,6 +41,9 @@ class Hold:
             cause = f"The database is older than the data on {_listed(self.ahead)}."
         elif self.unverified:
             cause = f"The last recovery could not see {_listed(self.unverified)}."
+        elif self.absent_standbys:
+            hosts = " and ".join(self.absent_standbys)
+            cause = f"The database started without {hosts}, which may have its last commits."
         else:
             return ""
         if self.refuses_requests:
@@ -53,6 +58,8 @@ class Hold:
             return "Run `objstore reconcile` to take that data in."
         if self.unverified:
             return "Start the missing hosts, or remove them or their drives if they are lost."
+        if self.absent_standbys:
+            return "Start that host, or run `objstore cluster remove-host` if it is lost."
         return ""
 
     def to_dict(self) -> dict[str, Any]:
@@ -60,6 +67,7 @@ class Hold:
             "held": bool(self),
             "drives_ahead": self.ahead,
             "drives_unverified": self.unverified,
+            "absent_standbys": list(self.absent_standbys),
             "refuses_requests": self.refuses_requests,
             "damage": self.damage,
             "reason": f"{self.problem} {self.fix}".strip(),
@@ -76,6 +84,7 @@ def current() -> Hold:
         unverified=[drive for drive, state in states if state == State.UNVERIFIED],
         refuses_requests=bool(states or damage) and refuses_requests(),
         damage=damage,
+        absent_standbys=statements.one("SELECT history_absent_standbys()"),
     )
 
 

@@ -7,8 +7,8 @@ from __future__ import annotations
 
 import asyncio
 import logging
-from collections.abc import Sequence
-from contextlib import AsyncExitStack
+from collections.abc import AsyncIterator, Sequence
+from contextlib import AsyncExitStack, asynccontextmanager
 from typing import Any
 from uuid import UUID
 
@@ -18,7 +18,7 @@ from psycopg.types.json import Jsonb
 from objstore_core.base.clock import monotonic
 from objstore_core.base.config import Config
 from objstore_core.base.db.pools import MISC, Lanes
-from objstore_core.base.errors import StoreError
+from objstore_core.base.errors import QuorumNotMet, StoreError
 from storage_nodes.formats.shard_name import NUMBERS_OF_A_YEAR, JournalName
 from storage_nodes.node.history_mark import PERMISSION_S, Mark, MarkRequest
 from storage_nodes.node.keyfile import load
@@ -29,6 +29,9 @@ log = logging.getLogger(__name__)
 # Each new mark costs a drive two fsyncs.
 ADVANCE_EVERY_S = 2.0
 _COMPARE = "SELECT history_compare(%s)"
+_COVERS = "SELECT history_covers(%s)"
+# A request fails if the mark has changed meanwhile, and the next round reads the marks back.
+_MARKING_ROUNDS = 4
 _NODES_UP = "SELECT name, address FROM node WHERE state <> 'down'"
 _LAST_REQUEST_TIMEOUT_S = 2.0
 
@@ -103,6 +106,41 @@ class Marker:
 
 async def mark_drives(settings: Config) -> None:
     """Bring the marks up to date now. A node that does not answer keeps its earlier ones."""
+    async with _answering_nodes(settings) as (lanes, heard):
+        if heard:
+            marker = Marker(lanes)
+            try:
+                await marker.round(heard)
+                await marker.wait_until_sent()
+            finally:
+                await marker.close()
+
+
+async def mark_ahead(settings: Config, mark: Mark) -> None:
+    """Give the drives a mark that the database lacks. Raises `QuorumNotMet` if too few have it.
+
+    The mark of any other history that the database lacks stays.
+    """
+    for _ in range(_MARKING_ROUNDS):
+        shown = 0
+        async with _answering_nodes(settings) as (lanes, heard):
+            for node, line in ((node, line) for node, answer in heard for line in answer["drives"]):
+                if not line["uuid"] or line["state"] == "gone" or not _takes_marks(line):
+                    continue
+                uuid, seen = UUID(line["uuid"]), line["mark"]
+                if not seen or (await lanes.fetch(MISC, _COVERS, (Jsonb(seen),)))[0][0]:
+                    await _send(node, uuid, line, _Verdict(mark, False, {uuid}, {}))
+                elif seen["lineage"] == str(mark.lineage):
+                    shown += 1
+        if shown >= 2:  # see `history_is_outdated()`
+            return
+    raise QuorumNotMet("Too few drives have taken the mark of the newer data.")
+
+
+@asynccontextmanager
+async def _answering_nodes(
+    settings: Config,
+) -> AsyncIterator[tuple[Lanes, list[tuple[HttpNode, Any]]]]:
     secret = load(settings.nodes.key_file).secret
     async with AsyncExitStack() as stack:
         lanes = Lanes(settings.database, misc=1, name="objstore marks")
@@ -114,11 +152,7 @@ async def mark_drives(settings: Config) -> None:
         for node in nodes.values():
             stack.push_async_callback(node.close)
         answers = await asyncio.gather(*(_ask(node, name) for name, node in nodes.items()))
-        if heard := [pair for pair in zip(nodes.values(), answers, strict=True) if pair[1]]:
-            marker = Marker(lanes)
-            stack.push_async_callback(marker.close)
-            await marker.round(heard)
-            await marker.wait_until_sent()
+        yield lanes, [pair for pair in zip(nodes.values(), answers, strict=True) if pair[1]]
 
 
 async def may_remove(name: str, address: str, secret: bytes) -> bool | None:
