@@ -357,7 +357,7 @@ class Agent:
         is_standby = (data / "standby.signal").exists()
         if succession.would_lose_commits(name, keys, reports, is_standby=is_standby):
             return True
-        if not self._has_database_run and succession.lacks_recorded_wal(reports[name], keys, data):
+        if not self._has_database_run and succession.lacks_recorded_wal(name, keys, reports, data):
             return True
         return bool(self._unrecorded_standbys())
 

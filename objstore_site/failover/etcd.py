@@ -18,7 +18,7 @@ LEADER, PATRONI_CONFIG = f"{PREFIX}leader", f"{PREFIX}config"
 # Which standbys have every commit.
 SYNC = f"{PREFIX}sync"
 HISTORY = f"{PREFIX}history"
-# Has the position that the last primary had flushed, as `optime`.
+# The positions that the last primary had flushed (`optime`) and its standbys confirmed (`slots`).
 STATUS = f"{PREFIX}status"
 # Outside Patroni's own prefix, whose changes wake it.
 ROSTER = "/objstore/roster"

@@ -15,6 +15,7 @@ from time import monotonic
 from typing import Any
 
 import psutil
+from patroni.dcs import slot_name_from_member_name
 from patroni.ha import Ha
 from patroni.postgresql.misc import PostgresqlState, parse_lsn
 
@@ -22,8 +23,11 @@ from objstore_site.embedded import wal
 
 log = logging.getLogger("patroni.ha")
 
-# Limited, because a standby may be gone, or unable to answer until it has cloned this member.
+# For a standby whose Patroni runs. It may be unable to answer until this member leads.
 _WAIT_FOR_STANDBY_S = 60
+# The operator creates this file in the data directory to end the wait for a member that is lost.
+_OVERRIDE = "start_without_lost_member"
+_WILL_ANSWER = (PostgresqlState.STARTING, PostgresqlState.RUNNING)
 
 
 class RollbackGuard(Ha):
@@ -31,10 +35,16 @@ class RollbackGuard(Ha):
 
     _waiting_since: float | None = None
 
+    @property
+    def _override(self) -> Path:
+        return Path(self.state_handler.data_dir, _OVERRIDE)
+
     def run_cycle(self) -> str:
         result = super().run_cycle()
-        if self._waiting_since and self.state_handler.is_running():
+        if self.state_handler.is_running():
             self._waiting_since = None
+            with suppress(OSError):
+                self._override.unlink()
         return result
 
     def recover(self) -> str:
@@ -103,7 +113,7 @@ class RollbackGuard(Ha):
         is_trusted = last_leader == server.name or starts_as_primary
         # A rewind or a clone leaves `backup_label`, and gets `standby.signal` only at its start.
         if (is_standby or (data / "backup_label").exists()) and not is_trusted:
-            return None
+            return self._reason_not_to_vote(data) if is_standby else None
         exact = self._position(data)
         timeline, end = exact if exact != wal.UNKNOWN else self._end_of_last_checkpoint()
         latest = max(cluster.timeline, 1)
@@ -133,12 +143,39 @@ class RollbackGuard(Ha):
             if theirs > timeline or (theirs == timeline and lacks(one.wal_position)):
                 return _outdated(f"it lacks WAL that {one.member.name} has")
         silent = set(cluster.sync.voters) - {server.name, *(one.member.name for one in answers)}
-        # Patroni asks again after crash recovery, which the wait has preceded.
-        if not silent or self._crash_recovery_started:
+        if len(cluster.sync.voters) - len(silent) > cluster.sync.quorum or not silent:
             return None
+        # Patroni asks again after crash recovery, which the wait has preceded.
+        if self._crash_recovery_started or self._override.exists():
+            return None
+        states = {one.name: one.state for one in others}
+        # The copy of any other is missing, outdated or does not start.
+        if away := sorted(one for one in silent if states.get(one) in (None, *_WILL_ANSWER)):
+            return self._wait_for(" and ".join(away))
         self._waiting_since = self._waiting_since or monotonic()
         is_waiting = monotonic() - self._waiting_since < _WAIT_FOR_STANDBY_S
         return f"it has no position from {' and '.join(sorted(silent))} yet" if is_waiting else None
+
+    def _reason_not_to_vote(self, data: Path) -> str | None:
+        """A standby that has lost commits which it confirmed would vote for one that lags."""
+        cluster, name = self.cluster, self.state_handler.name
+        if name not in cluster.sync.voters or self._override.exists():
+            return None
+        # A lease can outlast its holder.
+        leaders = [cluster.leader.member] if cluster.leader else []
+        if any(one.in_recovery is False for one in self.fetch_nodes_statuses(leaders)):
+            return None
+        timeline, end = self._position(data)
+        lsn = (cluster.status.slots or {}).get(slot_name_from_member_name(name), 0)
+        if timeline and lsn > end and not wal.has_unfinished_record(data, timeline, end, lsn):
+            return f"this copy is outdated, and {self._wait_for(str(cluster.sync.leader))}"
+        return None
+
+    def _wait_for(self, members: str) -> str:
+        return (
+            f"only {members} may have the last commits. Start that member or, if it is lost for"
+            f" good, run `touch {self._override}`."
+        )
 
     def _position(self, data: Path) -> tuple[int, int]:
         program = shutil.which(self.state_handler.pgcommand("pg_waldump"))

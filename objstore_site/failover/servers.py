@@ -208,10 +208,11 @@ class ClusterServers:
                 "the database, whose password is being rotated. If that was interrupted, run"
                 " `objstore cluster rotate-password` again."
             )
-        if view.holds_patroni and len(view.up) > 1:
-            return "a standby to take over, because this host's copy of the database is older"
         down = [host for host in view.roster.members if host.name not in view.up]
         names = ", ".join(f"{host.name} ({host.address})" for host in down)
+        if view.holds_patroni and len(view.up) > 1:
+            older = "another member to take over, because this host's copy of the database is older"
+            return f"{older}; no answer from {names}" if down else older
         busy = [f"{name}: {one.activity}" for name, one in view.health.items() if one.activity]
         if busy and not self._failure():
             return f"a primary database. {' '.join(busy)}"

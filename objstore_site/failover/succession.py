@@ -9,6 +9,7 @@ from __future__ import annotations
 
 import json
 import logging
+import re
 from collections.abc import Iterable, Mapping
 from pathlib import Path
 
@@ -95,20 +96,44 @@ def would_lose_commits(
     return not others or max(others) > (own.wal_timeline, own.wal_lsn)
 
 
-def lacks_recorded_wal(own: Report, keys: Mapping[str, Entry], data: Path) -> bool:
-    """Whether this host was the last primary, and etcd shows that it had got further."""
-    name, leader = own.profile.name, keys.get(LEADER, Entry(b"", 0)).value.decode()
-    if own.roster.anchor or parsed(keys, SYNC).get("leader") != name or leader not in ("", name):
+def lacks_recorded_wal(
+    name: str, keys: Mapping[str, Entry], reports: Mapping[str, Report], data: Path
+) -> bool:
+    """Whether etcd shows that this copy has gone back, and another member may have what it lost.
+
+    Such a primary must not lead, and such a standby must not vote for one that lags.
+    """
+    own, sync, status = reports[name], parsed(keys, SYNC), parsed(keys, STATUS)
+    # A lease can outlast its holder.
+    leader = reports.get(keys.get(LEADER, Entry(b"", 0)).value.decode())
+    if own.roster.anchor or (leader and leader.is_primary):
         return False
-    if own.wal_timeline != _timeline(keys):
-        return own.wal_timeline < _timeline(keys)
-    # A standby can take the lease without the last WAL, which no commit has waited for.
-    if (data / "standby.signal").exists():
-        return False
-    lsn = int(parsed(keys, STATUS).get("optime", 0))
-    return lsn > own.wal_lsn and not wal.has_unfinished_record(
-        data, own.wal_timeline, own.wal_lsn, lsn
+    last, voters = (
+        sync.get("leader"),
+        set(filter(None, (sync.get("sync_standby") or "").split(","))),
     )
+    if name == last and voters - reports.keys():
+        if own.wal_timeline != _timeline(keys):
+            return own.wal_timeline < _timeline(keys)
+        # A standby can take the lease without the last WAL, which no commit has waited for.
+        lsn = 0 if (data / "standby.signal").exists() else status.get("optime", 0)
+    elif name in voters and (last not in reports or _is_furthest(last, reports)):
+        lsn = status.get("slots", {}).get(_slot_name(name), 0)
+    else:
+        return False
+    end = (own.wal_timeline, own.wal_lsn)
+    return lsn > own.wal_lsn and not wal.has_unfinished_record(data, *end, lsn)
+
+
+def _is_furthest(name: str, reports: Mapping[str, Report]) -> bool:
+    positions = {other: (one.wal_timeline, one.wal_lsn) for other, one in reports.items()}
+    return positions.pop(name) > max(positions.values())
+
+
+def _slot_name(member: str) -> str:
+    """As Patroni derives it, whose import would cost the agent memory."""
+    name = re.sub("[-.]", "_", member.lower())
+    return re.sub("[^a-z0-9_]", lambda one: f"u{ord(one[0]):04d}", name)[:_NAME_LENGTH]
 
 
 def _are_comparable(standbys: list[Report], timeline: int) -> bool:

@@ -9,6 +9,7 @@ import signal
 import subprocess
 import sys
 import tempfile
+import time
 from contextlib import ExitStack, suppress
 from pathlib import Path
 
@@ -20,7 +21,7 @@ from tests.manual.examples import examples
 from tests.support.local_store import SMALL, wait_for
 from tests.support.repository import REPOSITORY
 
-FILL_IN, START, CREATE, INIT, ARCHIVE, RESTORE = (
+FILL_IN, START, CREATE, INIT, GIVE_UP, ARCHIVE, RESTORE = (
     one.code for one in examples("how-to/own-servers.md")
 )
 START_PATRONI = next(line for line in START.splitlines() if "patroni_main" in line)
@@ -362,16 +363,63 @@ def test_a_diverged_primary_is_rewound_without_waldump(members):
     assert primary.has_logged("pg_rewind exit code=0")
 
 
-def test_a_crashed_primary_starts_again_with_one_standby(members):
-    primary, standby, _ = members
+def wait_until_it_waits(host, absent):
+    waits = f"only {absent.name} may have the last commits"
+    wait_for(lambda: host.has_logged(waits), "the wait", within_s=120, tail=host.logs)
+
+
+def test_a_crashed_primary_starts_without_a_standby_that_the_operator_has_given_up(members):
+    primary, standby, lost = members
     primary.sql("CREATE TABLE acknowledged AS SELECT 1")
     crash_databases(*members)
-
     primary.start_patroni()
     standby.start_patroni()
-    successor = wait_for_successor([primary, standby])
+    wait_until_it_waits(primary, lost)
 
+    primary.run(GIVE_UP)
+
+    successor = wait_for_successor([primary, standby])
     assert successor.sql("INSERT INTO acknowledged TABLE acknowledged") == "INSERT 0 1"
+    assert not list((primary.data / "postgresql").glob("start_*"))
+
+
+def test_a_primary_that_has_lost_its_last_second_waits_for_the_standby_that_has_it(members):
+    primary, lagging, confirming = members
+    lagging.wal_receiver().suspend()
+    patroni, *frozen = primary.database_processes()
+    signal_all([patroni, *frozen], signal.SIGSTOP)
+    primary.run('cp -a "$DATA/postgresql" "$DATA/snapshot"')
+    signal_all(frozen, signal.SIGCONT)  # Patroni records no later position
+    primary.sql("CREATE TABLE acknowledged AS SELECT 1")
+    crash_databases(*members)
+    primary.reset_to_snapshot()
+    primary.start_patroni()
+    lagging.start_patroni()
+    wait_until_it_waits(primary, confirming)
+    time.sleep(65)  # longer than it waits for a standby that does not start
+    assert not any(map(is_on_second_timeline, members))
+
+    confirming.start_patroni()
+
+    assert wait_for_successor(members).sql("TABLE acknowledged") == "1"
+
+
+def test_a_standby_that_was_reset_does_not_vote_for_one_that_lags(members):
+    primary, lagging, confirming = members
+    lagging.wal_receiver().suspend()
+    confirming.take_snapshot()
+    primary.sql("CREATE TABLE acknowledged AS SELECT 1")
+    time.sleep(3)  # Patroni records the positions in each of its rounds
+    crash_databases(*members)
+    confirming.reset_to_snapshot()
+    confirming.start_patroni()
+    lagging.start_patroni()
+    time.sleep(30)  # the lease ends, and an election would follow
+    assert not any(map(is_on_second_timeline, members))
+
+    primary.start_patroni()
+
+    assert wait_for_successor(members).sql("TABLE acknowledged") == "1"
 
 
 def test_a_former_primary_is_rewound_and_returns_while_the_cluster_takes_writes(members):

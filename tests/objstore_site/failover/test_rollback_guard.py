@@ -34,11 +34,25 @@ def member(tmp_path, monkeypatch):
     (tmp_path / SEGMENT).write_bytes(b"".join(pages))
 
     def make(
-        *, lease="a", last="a", timeline=2, recorded=END, b=END, b_on=2, voters="b", standby=False
+        *,
+        lease="a",
+        last="a",
+        timeline=2,
+        recorded=END,
+        b=END,
+        b_on=2,
+        voters="b",
+        standby=False,
+        c="stopped",
+        quorum=1,
+        slots=None,
     ):
         if standby:
             (tmp_path / "standby.signal").touch()
         members = {name: Member(1, name, 1, {"api_url": name}) for name in "abc"}
+        members["c"].data["state"] = c
+        if c is None:
+            del members["c"]
         history = [
             [ended, recorded, "no recovery target specified"] for ended in range(1, timeline)
         ]
@@ -47,10 +61,10 @@ def member(tmp_path, monkeypatch):
             "1",
             None,
             Leader(1, 1, members[lease]) if lease else None,
-            Status(recorded, None, []),
+            Status(recorded, slots, []),
             list(members.values()),
             None,
-            SyncState(1, last, voters, 1),
+            SyncState(1, last, voters, quorum),
             TimelineHistory.from_node(1, json.dumps(history)),
             None,
         )
@@ -65,7 +79,13 @@ def member(tmp_path, monkeypatch):
         guard.release_leader_key_voluntarily = Mock()
         guard._position = lambda data: (2, END)
         guard.fetch_nodes_statuses = lambda others: [
-            Mock(member=one, reachable=bool(b) and one.name == "b", timeline=b_on, wal_position=b)
+            Mock(
+                member=one,
+                reachable=bool(b) and one.name == "b",
+                in_recovery=False if b else None,
+                timeline=b_on,
+                wal_position=b,
+            )
             for one in others
         ]
         return guard
@@ -111,7 +131,50 @@ def test_an_outdated_copy_gives_up_its_lease_and_stays_down(member, lease, state
     assert guard.release_leader_key_voluntarily.called == bool(lease)
 
 
-def test_the_primary_waits_a_minute_for_every_voter_to_answer(member, monkeypatch):
+@pytest.mark.parametrize("state", [None, "starting", "running"])
+def test_the_primary_waits_for_a_voter_that_may_have_later_commits(
+    member, monkeypatch, tmp_path, state
+):
+    monkeypatch.setattr(Ha, "run_cycle", lambda self: "no action")
+    guard, override = member(voters="b,c", c=state), tmp_path / "start_without_lost_member"
+    for now in (1000, 1_000_000):
+        monkeypatch.setattr(rollback_guard, "monotonic", lambda now=now: now)
+        assert f"run `touch {override}`" in guard.recover()
+
+    override.touch()
+    guard.run_cycle()
+    assert guard.recover() == "started"
+
+    guard.state_handler.is_running.return_value = True
+    guard.run_cycle()
+    assert not override.exists()
+
+
+def test_one_answer_is_enough_if_every_voter_has_every_commit(member):
+    assert member(voters="b,c", c=None, quorum=0).recover() == "started"
+
+
+@pytest.mark.parametrize(
+    ("state", "starts"),
+    [
+        pytest.param({}, False, id="it has lost WAL that it confirmed"),
+        pytest.param({"slots": {"a": END}}, True, id="it has that WAL"),
+        pytest.param({"slots": {"a": 4 * PAGE}}, True, id="a crash inside a record"),
+        pytest.param({"voters": "c"}, True, id="it has no vote"),
+        pytest.param({"lease": "b"}, True, id="a member leads"),
+        pytest.param({"lease": "b", "b": 0}, False, id="the lease has outlasted its holder"),
+    ],
+)
+def test_an_outdated_standby_stays_out_of_an_election(member, tmp_path, state, starts):
+    reset = {"lease": "", "last": "b", "voters": "a,c", "standby": True, "slots": {"a": END + 8}}
+    guard = member(**reset | state)
+
+    assert (guard.recover() == "started") is starts
+    (tmp_path / "start_without_lost_member").touch()
+    assert guard.recover() == "started"
+
+
+def test_the_primary_waits_a_minute_for_a_voter_that_does_not_start(member, monkeypatch):
     guard, answers = member(voters="b,c"), []
 
     for now in (1000, 1059, 1061):

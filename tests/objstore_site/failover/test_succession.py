@@ -6,10 +6,15 @@ from unittest import mock
 
 import pytest
 
-from objstore_site.failover.etcd import HISTORY, LEADER, PATRONI_CONFIG, STRICT, SYNC, Entry
+from objstore_site.failover.etcd import HISTORY, LEADER, PATRONI_CONFIG, STATUS, STRICT, SYNC, Entry
 from objstore_site.failover.reports import Report, Standby
 from objstore_site.failover.roster import Host, Profile, Role, Roster
-from objstore_site.failover.succession import restore_voters, vouch, would_lose_commits
+from objstore_site.failover.succession import (
+    lacks_recorded_wal,
+    restore_voters,
+    vouch,
+    would_lose_commits,
+)
 
 KEYS = {
     SYNC: '{"leader": "a", "quorum": 0, "sync_standby": null}',
@@ -135,3 +140,45 @@ def test_a_primary_that_went_back_waits_for_a_successor(leader, last, other_lsn,
     }
 
     assert would_lose_commits("a", keys, reports, is_standby=is_standby) == waits
+
+
+@pytest.mark.parametrize(
+    ("name", "positions", "state", "waits"),
+    [
+        pytest.param("a", {"a": 50, "c": 50}, {}, True, id="a primary without its voter"),
+        pytest.param("a", {"a": 90, "c": 50}, {}, False, id="a primary that has merely crashed"),
+        pytest.param("a", {"a": 50, "B-1": 50, "c": 50}, {}, False, id="nobody has more"),
+        pytest.param("a", {"a": 90, "c": 50}, {"timeline": 3}, True, id="an earlier timeline"),
+        pytest.param("a", {"a": 50, "c": 50}, {"is_standby": True}, False, id="not yet promoted"),
+        pytest.param("B-1", {"B-1": 50, "c": 50}, {}, True, id="a voter without the primary"),
+        pytest.param("B-1", {"B-1": 80, "c": 50}, {}, False, id="a voter that has its WAL"),
+        pytest.param("B-1", {"B-1": 50, "a": 90}, {}, True, id="the primary is starting"),
+        pytest.param("B-1", {"B-1": 50, "a": 90}, {"leads": True}, False, id="the primary runs"),
+        pytest.param("B-1", {"B-1": 50, "a": 60, "c": 70}, {}, False, id="both have gone back"),
+    ],
+)
+def test_a_copy_that_is_behind_its_record_waits_for_the_member_that_has_the_rest(
+    tmp_path, name, positions, state, waits
+):
+    roster = Roster(is_ha=True, anchor="", hosts=())
+    reports = {
+        one: Report(
+            profile=Profile(name=one, address=one),
+            roster=roster,
+            wal_timeline=2,
+            wal_lsn=lsn,
+            is_primary=one == "a" and "leads" in state,
+        )
+        for one, lsn in positions.items()
+    }
+    values = {
+        SYNC: {"leader": "a", "sync_standby": "B-1,c"},
+        STATUS: {"optime": 90, "slots": {"b_1": 80, "c": 50}},
+        HISTORY: [[state.get("timeline", 2) - 1]],
+    }
+    keys = {key: Entry(json.dumps(value).encode(), 7) for key, value in values.items()}
+    keys[LEADER] = Entry(b"a", 7)
+    if "is_standby" in state:
+        (tmp_path / "standby.signal").touch()
+
+    assert lacks_recorded_wal(name, keys, reports, tmp_path) == waits

@@ -1,6 +1,5 @@
-"""A primary loses its last second, while the only standby that has those commits is down."""
+"""A member loses its last commits, while the only other one that has them is down."""
 
-import os
 import shutil
 import signal
 import subprocess
@@ -34,21 +33,19 @@ def cluster():
 
 
 def named(host, text):
-    found = map(psutil.Process, processes.of_home(host.home))
-    return [one for one in found if text in " ".join(one.cmdline())]
+    """The host's processes with this text in their command line."""
+    found = []
+    for pid in processes.of_home(host.home):
+        with suppress(psutil.NoSuchProcess):
+            if text in " ".join(psutil.Process(pid).cmdline()):
+                found.append(psutil.Process(pid))
+    return found
 
 
 def dispatcher(host):
-    """The processes that the fork server starts differ only in their logs."""
-    log = str(Home(host.home).logs / "dispatcher.log")
-    found = [one for one in processes.of_home(host.home) if output_of(one) == log]
+    found = [pid for pid, role in processes.of_home(host.home).items() if role == "dispatcher"]
     assert found
     return map(psutil.Process, found)
-
-
-def output_of(pid):
-    with suppress(OSError):
-        return os.readlink(f"/proc/{pid}/fd/1")
 
 
 def postgres(host):
@@ -58,33 +55,56 @@ def postgres(host):
 
 def send(number, receivers):
     for one in receivers:
-        one.send_signal(number)
+        with suppress(psutil.NoSuchProcess):
+            one.send_signal(number)
+
+
+def stall(standby):
+    [receiver] = named(standby, "walreceiver")
+    receiver.suspend()
+
+
+def take_snapshot(host):
+    frozen = postgres(host)
+    send(signal.SIGSTOP, frozen)
+    subprocess.run(["cp", "-a", Home(host.home).database, host.root / "snapshot"], check=True)
+    send(signal.SIGCONT, frozen)
+
+
+def reset_to_snapshot(host):
+    shutil.rmtree(Home(host.home).database)
+    (host.root / "snapshot").rename(Home(host.home).database)
+
+
+def cut_power(cluster):
+    for host in cluster.hosts:
+        host.freeze()
+    for host in cluster.hosts:
+        host.kill()
+
+
+def is_held(host):
+    view = host.view
+    return view and view.holds_patroni and len(view.with_quorum) == 2
 
 
 def lose_the_last_commit(cluster, *, is_recorded=False):
     """Returns the stopped primary, the standby without the commit, and the one with it."""
     primary = cluster.settled()
     lagging, confirming = (host for host in cluster.hosts if host is not primary)
-    data, client = Home(primary.home).database, cluster.client(primary)
+    client = cluster.client(primary)
     # Neither the journal, the drives' marks nor etcd learn of the commit.
     for host in cluster.hosts:
         send(signal.SIGSTOP, dispatcher(host))
-    send(signal.SIGSTOP, [one for one in postgres(lagging) if "walreceiver" in one.cmdline()[0]])
+    stall(lagging)
     if not is_recorded:
         send(signal.SIGSTOP, named(primary, "patroni_main"))
-    frozen = postgres(primary)
-    send(signal.SIGSTOP, frozen)
-    subprocess.run(["cp", "-a", data, primary.root / "snapshot"], check=True)
-    send(signal.SIGCONT, frozen)
+    take_snapshot(primary)
     client.put_object(Bucket="photos", Key="acknowledged", Body=b"acknowledged")
     if is_recorded:
         time.sleep(3)  # Patroni records the position in each of its rounds
-    for host in cluster.hosts:
-        host.freeze()
-    for host in cluster.hosts:
-        host.kill()
-    shutil.rmtree(data)
-    (primary.root / "snapshot").rename(data)
+    cut_power(cluster)
+    reset_to_snapshot(primary)
     return primary, lagging, confirming
 
 
@@ -121,6 +141,7 @@ def test_the_commit_is_merged_when_its_standby_returns(cluster):
         within_s=300,
         tail=cluster.log_tail,
     )
+    assert "in the journal now" in (Home(confirming.home).logs / "agent.log").read_text()
     successor = cluster.settled()
     assert [read(cluster, successor, key) for key in ("before", "later")] == [b"before", b"later"]
     wait_for(lambda: successor.sql("SELECT may_collect()") == [(True,)], "collection")
@@ -130,14 +151,9 @@ def test_a_primary_that_etcd_knows_to_have_gone_back_waits_for_that_standby(clus
     primary, lagging, confirming = lose_the_last_commit(cluster, is_recorded=True)
     for host in (lagging, primary):
         host.start(wait=False)
-
-    def is_held():
-        view = primary.view
-        return view and view.holds_patroni and len(view.with_quorum) == 2
-
-    wait_for(is_held, "two members", within_s=120, tail=cluster.log_tail)
+    wait_for(lambda: is_held(primary), "two members", within_s=120, tail=cluster.log_tail)
     time.sleep(5)
-    assert is_held()
+    assert is_held(primary)
     assert not named(primary, "patroni_main")
     confirming.start(wait=False)
 
@@ -147,13 +163,31 @@ def test_a_primary_that_etcd_knows_to_have_gone_back_waits_for_that_standby(clus
     assert confirming.view.roster.epoch == 0
 
 
+def test_a_standby_that_etcd_knows_to_have_gone_back_waits_for_the_primary(cluster):
+    primary = cluster.settled()
+    lagging, confirming = (host for host in cluster.hosts if host is not primary)
+    stall(lagging)
+    take_snapshot(confirming)
+    cluster.client(primary).put_object(Bucket="photos", Key="acknowledged", Body=b"acknowledged")
+    time.sleep(3)  # Patroni records the positions in each of its rounds
+    cut_power(cluster)
+    reset_to_snapshot(confirming)
+    for host in (lagging, confirming):
+        host.start(wait=False)
+    wait_for(lambda: is_held(confirming), "two members", within_s=120, tail=cluster.log_tail)
+    time.sleep(30)  # the lease ends, and an election would follow
+    assert is_held(confirming)
+
+    primary.start()
+
+    assert cluster.settled() is primary
+    assert read(cluster, primary, "acknowledged") == b"acknowledged"
+
+
 def test_two_members_serve_after_a_power_cut_and_collect_once_the_third_is_back(cluster):
     primary = cluster.settled()
     present, late = (host for host in cluster.hosts if host is not primary)
-    for host in cluster.hosts:
-        host.freeze()
-    for host in cluster.hosts:
-        host.kill()
+    cut_power(cluster)
     present.start(wait=False)
     primary.start()
     assert read(cluster, primary, "before") == b"before"

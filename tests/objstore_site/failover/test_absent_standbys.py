@@ -1,0 +1,83 @@
+"""For which standbys collection is held after `a`, the last primary, has started again."""
+
+import json
+
+import pytest
+
+from objstore_site.failover import absent_standbys
+from objstore_site.failover.etcd import LEADER, PATRONI_CONFIG, SYNC, Entry
+from objstore_site.failover.reports import Report, Standby
+from objstore_site.failover.roster import Host, Profile, Role, Roster
+
+SETTINGS = {"ttl": 20, "postgresql": {"parameters": {"max_connections": 600}}}
+
+
+class Etcd:
+    def __init__(self, leader="", last="a", voters="b,c"):
+        sync = json.dumps({"leader": last, "sync_standby": voters})
+        texts = {LEADER: leader, SYNC: sync, PATRONI_CONFIG: json.dumps(SETTINGS)}
+        self.keys = {key: Entry(text.encode(), 1) for key, text in texts.items()}
+
+    async def swap(self, key, revision, value):
+        assert revision == self.keys[key].revision
+        self.keys[key] = Entry(value, revision + 1)
+        return True
+
+
+def report(name, members="abc", timeline=3, standbys=()):
+    hosts = tuple(Host(profile=Profile(name=one, address=one), role=Role.VOTER) for one in members)
+    return Report(
+        profile=Profile(name=name, address=name),
+        roster=Roster(is_ha=True, anchor="", hosts=hosts),
+        wal_timeline=timeline,
+        standbys=standbys,
+    )
+
+
+@pytest.mark.parametrize(
+    ("state", "expected"),
+    [
+        pytest.param({}, {"c"}, id="a voter is silent"),
+        pytest.param({"leader": "a"}, {"c"}, id="its lease has not ended"),
+        pytest.param({"voters": "b"}, set(), id="the silent standby confirmed nothing"),
+        pytest.param({"leader": "b"}, set(), id="another member leads"),
+        pytest.param({"last": "c", "voters": "a,b"}, set(), id="an ordinary failover"),
+    ],
+)
+async def test_the_silent_voters_of_the_last_primary_are_recorded_once(state, expected):
+    etcd, reports = Etcd(**state), {name: report(name) for name in "ab"}
+
+    assert absent_standbys.unrecorded("a", etcd.keys, reports) == expected
+
+    await absent_standbys.record(etcd, etcd.keys, expected)
+    assert absent_standbys.recorded(etcd.keys) == expected
+    assert not absent_standbys.unrecorded("a", etcd.keys, reports)
+
+
+@pytest.mark.parametrize(
+    ("members", "timeline", "is_catching_up", "is_released"),
+    [
+        pytest.param("abc", 3, False, True, id="it follows"),
+        pytest.param("abc", 3, True, False, id="it has not replayed the primary's WAL"),
+        pytest.param("abc", 2, False, False, id="it streams on its own timeline"),
+        pytest.param("ab", 2, True, True, id="it was removed"),
+    ],
+)
+async def test_the_hold_ends_when_the_standby_has_nothing_more_to_give(
+    members, timeline, is_catching_up, is_released
+):
+    etcd = Etcd()
+    await absent_standbys.record(etcd, etcd.keys, {"c"})
+    standby = Standby(
+        name="c",
+        is_streaming=True,
+        is_synchronous=True,
+        lag_bytes=0,
+        lag_s=0,
+        is_catching_up=is_catching_up,
+    )
+    own = report("a", members, standbys=(standby,))
+
+    await absent_standbys.release(etcd, etcd.keys, own, {"c": report("c", timeline=timeline)})
+
+    assert (json.loads(etcd.keys[PATRONI_CONFIG].value) == SETTINGS) == is_released

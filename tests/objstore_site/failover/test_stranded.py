@@ -1,0 +1,105 @@
+"""A standby that cannot follow is replaced only after it was compared with the primary."""
+
+import asyncio
+
+import pytest
+from msgspec.structs import replace
+
+from objstore_core.base.config import Config
+from objstore_site.failover import clones, guards, recloning, stranded
+from objstore_site.failover.database import DatabaseState
+from objstore_site.failover.reports import Report
+from objstore_site.failover.roster import Profile
+from objstore_site.failover.site import Site
+from objstore_site.hosts import joining
+from tests.objstore_site.failover.test_recloning import EndlessSource, Etcd
+
+STREAMING = DatabaseState(is_streaming=True, received_lsn=9)
+STUCK = DatabaseState(received_lsn=9)
+
+
+class Member:
+    def __init__(self, site, monkeypatch):
+        self.site, self.now, self.outcomes = site, 0.0, []
+        for module in (stranded, guards, recloning):
+            monkeypatch.setattr(module, "monotonic", lambda: self.now)
+        monkeypatch.setattr(recloning, "Source", EndlessSource)
+        self.standby = stranded.StrandedStandby(site)
+        self.recloner = recloning.Recloner(site, etcd := Etcd())
+        self.etcd, self.standby._compare = etcd, self.compare
+        roster = site.stored_roster()
+        self.own = Report(profile=site.profile, roster=roster, has_quorum=True, wal_lsn=9)
+        self.primary = Report(profile=Profile(name="b", address="b"), roster=roster)
+
+    async def compare(self):
+        return self.outcomes.pop(0) if self.outcomes else "The drives do not answer."
+
+    async def run(self, state, seconds, *others, is_awaited=False):
+        for _ in range(seconds):
+            self.now += 1
+            self.standby.poll(state, self.own, self.primary, dict(enumerate(others)))
+            await self.standby.record(state, is_awaited=is_awaited)
+            own = replace(self.own, awaits_comparison=self.standby.awaits_comparison)
+            seen = {"own": own, "primary": self.primary, "reports": {}, "turn": self.etcd.turn}
+            await self.recloner.check(recloning.Observation(state=state, **seen))
+            await asyncio.sleep(0)
+
+
+@pytest.fixture
+def member(tmp_path, monkeypatch):
+    config = Config.from_env({"OBJSTORE_HOME": str(tmp_path)})
+    joining.init(config, "127.0.0.1", "a", use_ha=False)
+    site = Site.of(config)
+    site.directory.mkdir(exist_ok=True)
+    site.home.database.mkdir()
+    (site.home.database / "PG_VERSION").touch()
+    return Member(site, monkeypatch)
+
+
+async def test_it_is_cloned_only_after_a_comparison_has_finished(member):
+    await member.run(STREAMING, 1)
+
+    await member.run(STUCK, 300)
+    assert (member.recloner.is_cloning, member.standby.failure) == (
+        False,
+        "The drives do not answer.",
+    )
+
+    member.outcomes.append("")
+    await member.run(STUCK, 20)
+    assert (member.recloner.is_cloning, member.standby.failure) == (True, "")
+
+
+async def test_a_former_primary_is_not_compared(member):
+    await member.run(STREAMING, 1)
+    await member.run(DatabaseState(is_primary=True, received_lsn=9), 1)
+
+    await member.run(STUCK, 130)
+
+    assert member.recloner.is_cloning
+    assert not member.site.standby_file.exists()
+
+
+async def test_neither_is_a_standby_that_soon_finds_its_primary_nor_one_behind_another(member):
+    member.outcomes.append("")
+    await member.run(STREAMING, 1)
+
+    await member.run(STUCK, 5)
+    await member.run(STREAMING, 1)
+    await member.run(STUCK, 30, replace(member.own, wal_lsn=10, awaits_comparison=True))
+    assert member.outcomes
+
+    await member.run(STUCK, 3)
+    assert not member.outcomes
+
+
+@pytest.mark.parametrize("is_awaited", [True, False])
+async def test_an_awaited_copy_that_does_not_start_outlasts_its_clone(member, is_awaited):
+    await member.run(STREAMING, 1)
+    await member.run(DatabaseState(), 70, is_awaited=is_awaited)
+    member.site.home.database.rename(clones.replaced(member.site))
+
+    clones.retire_replaced(member.site)
+
+    assert len(list(member.site.home.path.glob("postgresql.*"))) == is_awaited
+    assert not clones.replaced(member.site).exists()
