@@ -21,7 +21,7 @@ from objstore_site.home import database_path
 
 _UNFINISHED, _VERIFIED, _REPLACED, _DISCARDED = "cloning", "cloned", "replaced", "discarded"
 # A file in a data directory that has commits of its own.
-_KEEP = "objstore_keep"
+_KEEP = "objstore-keep"
 
 
 def unfinished(site: Site) -> Path:

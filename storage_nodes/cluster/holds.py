@@ -59,7 +59,8 @@ class Hold:
         if self.unverified:
             return "Start the missing hosts, or remove them or their drives if they are lost."
         if self.absent_standbys:
-            return "Start that host, or run `objstore cluster remove-host` if it is lost."
+            host = self.absent_standbys[0]
+            return f"Start {host}. If it is lost, run `objstore cluster remove-host {host}`."
         return ""
 
     def to_dict(self) -> dict[str, Any]:

@@ -37,6 +37,15 @@ def test_it_waits_for_every_host(survey):
     unattended.lost_database.recover.assert_not_called()
 
 
+def test_it_waits_for_the_last_changes_of_a_standby_that_cannot_follow(survey):
+    survey.reports = {"third": Fake(roster=survey.roster, release="0.6.0", awaits_comparison=True)}
+
+    unattended.merge(survey, print)
+
+    assert "are compared first: third" in notice(survey)
+    unattended.lost_database.recover.assert_not_called()
+
+
 @pytest.mark.parametrize("has_failed", [False, True])
 def test_it_waits_until_every_host_is_upgraded(survey, has_failed):
     if has_failed:

@@ -10,9 +10,9 @@ import pytest
 
 from objstore_core.base.config import config
 from objstore_core.base.db.pools import Lanes
-from objstore_core.base.errors import RemovalHeld
+from objstore_core.base.errors import QuorumNotMet, RemovalHeld
 from storage_nodes.cluster.health import Health
-from storage_nodes.cluster.marking import mark_drives
+from storage_nodes.cluster.marking import mark_ahead, mark_drives
 from storage_nodes.formats.shard_name import JournalName, ShardName
 from storage_nodes.node import history_mark
 from storage_nodes.node.disk import CWD, Disk, OwnedFd
@@ -127,6 +127,24 @@ async def test_a_clean_stop_marks_the_drives_that_answer_without_waiting_for_a_p
         await mark_drives(replace(config(), nodes=nodes))
 
         assert [mark_of(path)["position"] >= xid for path in node.paths] == [True, True]
+
+
+async def test_marks_for_a_standbys_changes_stop_the_store_and_are_not_replaced(node, rows):
+    settings = replace(
+        config(), nodes=replace(config().nodes, key_file=node.home / "keys/node.key")
+    )
+    first, other = (history_mark.Mark(history=uuid4(), position=7, lineage=uuid4()) for _ in "ab")
+    async with watched(node, rows) as it:
+        await it.until(it.removable, [True, True])
+
+        await mark_ahead(settings, first)
+        with pytest.raises(QuorumNotMet):
+            await mark_ahead(settings, other)
+
+        await it.health.round()
+        assert it.is_outdated()
+        assert [mark_of(path)["history"] for path in node.paths] == [str(first.history)] * 2
+        assert await it.removable() == [False, False]
 
 
 @pytest.mark.parametrize("newer", ["position", "history", "damaged"])
