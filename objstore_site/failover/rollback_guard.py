@@ -1,21 +1,21 @@
-"""Keeps Patroni from promoting a primary whose data directory was reset to a snapshot.
+"""Keeps a member whose data directory has gone back in time from deciding who leads.
 
-Patroni trusts the last primary, and the standbys would be rewound to its state. This guard is for
-operators' own servers. In a built-in cluster, the agent applies `succession.would_lose_commits`.
+Patroni trusts the last primary and each voter, and would rewind the copy that has the lost commits.
+This guard is for operators' own servers. A built-in cluster has `succession.py` and `stranded.py`.
 """
 
 from __future__ import annotations
 
 import logging
 import shutil
-from collections.abc import Callable
+from collections.abc import Callable, Collection
 from contextlib import suppress
 from pathlib import Path
 from time import monotonic
 from typing import Any
 
 import psutil
-from patroni.dcs import slot_name_from_member_name
+from patroni.dcs import Leader, Member, slot_name_from_member_name
 from patroni.ha import Ha
 from patroni.postgresql.misc import PostgresqlState, parse_lsn
 
@@ -28,12 +28,17 @@ _WAIT_FOR_STANDBY_S = 60
 # The operator creates this file in the data directory to end the wait for a member that is lost.
 _OVERRIDE = "start_without_lost_member"
 _WILL_ANSWER = (PostgresqlState.STARTING, PostgresqlState.RUNNING)
+# A member's tag in Patroni, and its values. A restarted member has not streamed since its start.
+_TAG = "objstore"
+_RESTARTED, _OUTDATED, _OVERRIDDEN = "restarted", "outdated", "overridden"
+_IS_OUTDATED = "this copy is outdated"
 
 
 class RollbackGuard(Ha):
     """Checks the WAL before crash recovery, which ends a segment so that the copy seems ahead."""
 
     _waiting_since: float | None = None
+    _condition = _RESTARTED
 
     @property
     def _override(self) -> Path:
@@ -45,10 +50,57 @@ class RollbackGuard(Ha):
             self._waiting_since = None
             with suppress(OSError):
                 self._override.unlink()
+                self._condition = self._condition and _OVERRIDDEN
+            if self.is_leader():
+                self._condition = ""
         return result
 
+    def get_effective_tags(self) -> dict[str, Any]:
+        return super().get_effective_tags() | ({_TAG: self._condition} if self._condition else {})
+
+    def follow(self, demote_reason: str, follow_reason: str, refresh: bool = True) -> str:
+        if self._condition and self.state_handler.replication_state() == "streaming":
+            self._condition = ""
+        return super().follow(demote_reason, follow_reason, refresh)
+
+    def _is_healthiest_node(
+        self,
+        members: Collection[Member],
+        check_replication_lag: bool = True,
+        leader: Leader | None = None,
+    ) -> bool:
+        # The votes come first, so that none is from a member that started after the check.
+        if not super()._is_healthiest_node(members, check_replication_lag, leader):
+            return False
+        if must_yield := self._must_yield_to_last_primary():
+            log.warning("Not promoting, because %s", self._wait_for(str(self.cluster.sync.leader)))
+        return not must_yield
+
+    def _must_yield_to_last_primary(self) -> bool:
+        """A restarted voter may have lost commits, and Patroni ignores the last primary's WAL."""
+        cluster, server = self.cluster, self.state_handler
+        last = cluster.sync.leader
+        if not last or last == server.name:
+            return False
+        others = [one for one in cluster.members if one.name != server.name and one.api_url]
+        if any(one.name == last and one.tags.get(_TAG) == _OUTDATED for one in others):
+            return False
+        answers = {one.member.name: one for one in self.fetch_nodes_statuses(others)}
+        conditions = {
+            name: (one if one.reachable else one.member).tags.get(_TAG)
+            for name, one in answers.items()
+        }
+        conditions[server.name] = self._condition
+        among_voters = {conditions.get(name) for name in cluster.sync.voters}
+        if _RESTARTED not in among_voters or _OVERRIDDEN in among_voters:
+            return False
+        position = answers[last].wal_position if last in answers else 0
+        return not 0 < position <= server.last_operation()
+
     def recover(self) -> str:
-        if reason := self._reason_to_stay_down():
+        reason = self._reason_to_stay_down() or ""
+        self._condition = _OUTDATED if reason.startswith(_IS_OUTDATED) else _RESTARTED
+        if reason:
             self.watchdog.disable()
             # The others may be able to elect a successor meanwhile.
             if self.has_lock(False):
@@ -168,7 +220,7 @@ class RollbackGuard(Ha):
         timeline, end = self._position(data)
         lsn = (cluster.status.slots or {}).get(slot_name_from_member_name(name), 0)
         if timeline and lsn > end and not wal.has_unfinished_record(data, timeline, end, lsn):
-            return f"this copy is outdated, and {self._wait_for(str(cluster.sync.leader))}"
+            return f"{_IS_OUTDATED}, and {self._wait_for(str(cluster.sync.leader))}"
         return None
 
     def _wait_for(self, members: str) -> str:
@@ -198,4 +250,4 @@ class RollbackGuard(Ha):
 
 
 def _outdated(evidence: str) -> str:
-    return f"this copy is outdated: {evidence}. It starts once another member is the primary."
+    return f"{_IS_OUTDATED}: {evidence}. It starts once another member is the primary."

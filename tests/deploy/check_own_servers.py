@@ -363,9 +363,11 @@ def test_a_diverged_primary_is_rewound_without_waldump(members):
     assert primary.has_logged("pg_rewind exit code=0")
 
 
-def wait_until_it_waits(host, absent):
-    waits = f"only {absent.name} may have the last commits"
-    wait_for(lambda: host.has_logged(waits), "the wait", within_s=120, tail=host.logs)
+def wait_until_one_waits(hosts, absent):
+    def waits():
+        return any(one.has_logged(f"only {absent.name} may have the last commits") for one in hosts)
+
+    wait_for(waits, "the wait", within_s=120, tail=hosts[0].logs)
 
 
 def test_a_crashed_primary_starts_without_a_standby_that_the_operator_has_given_up(members):
@@ -374,7 +376,7 @@ def test_a_crashed_primary_starts_without_a_standby_that_the_operator_has_given_
     crash_databases(*members)
     primary.start_patroni()
     standby.start_patroni()
-    wait_until_it_waits(primary, lost)
+    wait_until_one_waits([primary], lost)
 
     primary.run(GIVE_UP)
 
@@ -395,7 +397,7 @@ def test_a_primary_that_has_lost_its_last_second_waits_for_the_standby_that_has_
     primary.reset_to_snapshot()
     primary.start_patroni()
     lagging.start_patroni()
-    wait_until_it_waits(primary, confirming)
+    wait_until_one_waits([primary], confirming)
     time.sleep(65)  # longer than it waits for a standby that does not start
     assert not any(map(is_on_second_timeline, members))
 
@@ -420,6 +422,35 @@ def test_a_standby_that_was_reset_does_not_vote_for_one_that_lags(members):
     primary.start_patroni()
 
     assert wait_for_successor(members).sql("TABLE acknowledged") == "1"
+
+
+def test_a_standby_that_has_lost_its_last_second_leaves_the_election_to_the_primary(members):
+    primary, lagging, confirming = members
+    lagging.wal_receiver().suspend()
+    primary.database_processes()[0].suspend()  # Patroni records no later position
+    confirming.take_snapshot()
+    primary.sql("CREATE TABLE acknowledged AS SELECT 1")
+    crash_databases(*members)
+    confirming.reset_to_snapshot()
+    confirming.start_patroni()
+    lagging.start_patroni()
+    wait_until_one_waits([lagging, confirming], primary)
+
+    primary.start_patroni()
+
+    assert wait_for_successor(members).sql("TABLE acknowledged") == "1"
+
+
+def test_restarted_standbys_elect_a_successor_to_a_primary_that_was_given_up(members):
+    primary, *standbys = members
+    crash_databases(*members)
+    for host in standbys:
+        host.start_patroni()
+    wait_until_one_waits(standbys, primary)
+
+    standbys[0].run(GIVE_UP)
+
+    assert wait_for_successor(standbys).sql("CREATE TABLE later ()") == "CREATE TABLE"
 
 
 def test_a_former_primary_is_rewound_and_returns_while_the_cluster_takes_writes(members):

@@ -76,7 +76,7 @@ def member(tmp_path, monkeypatch):
             Mock(),
         )
         guard._crash_recovery_started, guard.is_synchronous_mode = 0, lambda: True
-        guard.release_leader_key_voluntarily = Mock()
+        guard.release_leader_key_voluntarily, guard.is_leader = Mock(), lambda: False
         guard._position = lambda data: (2, END)
         guard.fetch_nodes_statuses = lambda others: [
             Mock(
@@ -148,6 +148,64 @@ def test_the_primary_waits_for_a_voter_that_may_have_later_commits(
     guard.state_handler.is_running.return_value = True
     guard.run_cycle()
     assert not override.exists()
+
+
+@pytest.fixture
+def candidate(member, monkeypatch):
+    """A standby that has the votes to succeed `b`. The other voter is `c`."""
+    monkeypatch.setattr(Ha, "_is_healthiest_node", lambda *_: True)
+    monkeypatch.setattr(Ha, "follow", lambda *_: "following")
+    monkeypatch.setattr(Ha, "run_cycle", lambda self: "no action")
+
+    def make(*, has_streamed=False, c="", b="", b_lsn=0):
+        guard = member(lease="", last="b", voters="a,c", standby=True)
+        guard.recover()
+        guard.state_handler.last_operation.return_value = END
+        guard.state_handler.replication_state.return_value = "streaming" if has_streamed else None
+        guard.follow("", "")
+        guard.cluster.members[1].data["tags"] = {"objstore": b}
+        guard.fetch_nodes_statuses = lambda others: [
+            Mock(member=others[0], reachable=b_lsn > 0, tags={}, wal_position=b_lsn),
+            Mock(member=others[1], reachable=True, tags={"objstore": c}, wal_position=END),
+        ]
+        return guard
+
+    return make
+
+
+@pytest.mark.parametrize(
+    ("state", "is_promoted"),
+    [
+        pytest.param({"has_streamed": True}, True, id="an ordinary failover"),
+        pytest.param({}, False, id="it has restarted"),
+        pytest.param({"has_streamed": True, "c": "restarted"}, False, id="the other voter has"),
+        pytest.param({"b_lsn": END + 8}, False, id="the last primary is ahead"),
+        pytest.param({"b_lsn": END}, True, id="the last primary has nothing more"),
+        pytest.param({"b": "outdated"}, True, id="the last primary has gone back"),
+        pytest.param({"c": "overridden"}, True, id="the operator has given it up"),
+    ],
+)
+def test_restarted_voters_wait_for_the_last_primary(candidate, state, is_promoted):
+    assert candidate(**state)._is_healthiest_node([]) is is_promoted
+
+
+def test_the_override_on_a_candidate_ends_that_wait(candidate, tmp_path):
+    guard = candidate(c="restarted")
+    guard.state_handler.is_running.return_value = True
+    (tmp_path / "start_without_lost_member").touch()
+
+    guard.run_cycle()
+
+    assert guard._is_healthiest_node([])
+
+
+def test_an_outdated_primary_tells_the_others(member):
+    guard = member(b=END + 8)
+    guard.patroni, guard._disable_sync = Mock(tags={"zone": "x"}), 0
+
+    guard.recover()
+
+    assert guard.get_effective_tags() == {"zone": "x", "objstore": "outdated"}
 
 
 def test_one_answer_is_enough_if_every_voter_has_every_commit(member):
