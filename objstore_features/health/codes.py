@@ -58,7 +58,7 @@ KINDS = {
     "recovery": Kind("A recovery needs an operator.", "doctor", is_local=True),
     "collection-held": Kind("The database is damaged, or may be older than the drives.", "reconcile"),
     "hold-fills-disk": Kind("A drive is nearly full while files are held for a copy.", "cluster status"),
-    "drives-unverified": Kind("Drives or a standby that are away may have newer data.", "drive list", causes=_HARDWARE),
+    "drives-unverified": Kind("Drives or a member that are away may have newer data.", "drive list", causes=_HARDWARE),
     "conflict": Kind("A merge has closed a bucket or a tenant.", "reconcile", ("See the buckets", "/ui/buckets/")),
     "keys": Kind("The keys are damaged, or have no second copy.", "keys status", hidden_by=("keys-unchecked",), is_choice=True, is_local=True),
     "keys-on-removed-host": Kind("The keys have not been rotated since a host was removed.", "keys status", hidden_by=("keys-unchecked",), is_choice=True),

@@ -1,8 +1,8 @@
-"""Holds collection while a standby is away that may have the only copy of the last commits.
+"""Holds collection while a member is away that may have the only copy of the last commits.
 
-A former primary that starts again may have lost the end of its WAL, and only the standbys that
-confirmed it can tell. Those that do not answer are named in a setting of PostgreSQL. Patroni gives
-it to every member, and `history_is_in_doubt()` reads it. See `stranded.py` for their return.
+A member that starts again may have lost the end of its WAL. The other copy of a primary's is on a
+voter, and that of a voter's is on the last primary. A setting of PostgreSQL names those members.
+Patroni gives it to all, and `history_is_in_doubt()` reads it. See `stranded.py` for their return.
 """
 
 from __future__ import annotations
@@ -20,19 +20,30 @@ SETTING = "objstore.absent_standbys"
 
 
 def unrecorded(name: str, keys: Mapping[str, Entry], reports: Mapping[str, Report]) -> set[str]:
-    """The silent voters that must be recorded before this host's Patroni starts."""
+    """The members that must be recorded before this host's Patroni starts."""
     sync, leader = parsed(keys, SYNC), keys.get(LEADER, Entry(b"", 0)).value.decode()
-    roster = reports[name].roster
-    if roster.anchor or sync.get("leader") != name or leader not in ("", name):
-        return set()
+    own, last = reports[name], sync.get("leader")
     voters = set((sync.get("sync_standby") or "").split(","))
-    return (voters & {host.name for host in roster.members}) - reports.keys() - recorded(keys)
+    if own.roster.anchor or leader not in ("", last):
+        return set()
+    if name == last:
+        names = voters - reports.keys()
+    else:
+        names = {last} if name in voters and _may_be_ahead(reports.get(last), own) else set()
+    return (names & {host.name for host in own.roster.members}) - recorded(keys)
+
+
+def _may_be_ahead(last: Report | None, own: Report) -> bool:
+    """Patroni promotes a standby even if the last primary answers with a later position."""
+    if last is None or last.is_primary:
+        return last is None
+    return not last.wal_lsn or (last.wal_timeline, last.wal_lsn) > (own.wal_timeline, own.wal_lsn)
 
 
 async def record(etcd: Etcd, keys: Mapping[str, Entry], names: set[str]) -> None:
     """Add these names."""
     if await _write(etcd, keys, recorded(keys) | names):
-        log.warning("Collection is held until these standbys return: %s", sorted(names))
+        log.warning("Collection is held until these members return: %s", sorted(names))
 
 
 async def release(
@@ -49,12 +60,17 @@ async def release(
         if reports[one.name].wal_timeline == own.wal_timeline
     }
     absent = {host.name for host in own.roster.members} - following - {own.profile.name}
-    if names - absent and await _write(etcd, keys, names & absent):
-        log.info("Collection no longer waits for these standbys: %s", sorted(names - absent))
+    await drop(etcd, keys, names - absent)
+
+
+async def drop(etcd: Etcd, keys: Mapping[str, Entry], names: set[str]) -> None:
+    """Remove these names."""
+    if names and await _write(etcd, keys, recorded(keys) - names):
+        log.info("Collection no longer waits for these members: %s", sorted(names))
 
 
 def recorded(keys: Mapping[str, Entry]) -> set[str]:
-    """The standbys for which collection is held."""
+    """The members for which collection is held."""
     parameters = parsed(keys, PATRONI_CONFIG).get("postgresql", {}).get("parameters", {})
     return set(filter(None, parameters.get(SETTING, "").split(",")))
 

@@ -322,12 +322,7 @@ class Agent:
             )
             if silent := self._unrecorded_standbys():
                 await absent_standbys.record(self._etcd, self._keys or {}, silent)
-            self._stranded.poll(self._state, self.report(), primary, self._reports())
-            is_awaited = self.site.name in absent_standbys.recorded(self._keys or {})
-            try:
-                await self._stranded.record(self._state, is_awaited=is_awaited)
-            except OSError as error:
-                self._log_failure(error)
+            await self._check_stranded(primary)
             await self._recloner.check(self._observation(primary))
         async with self._changing:
             if self.is_coordinator:
@@ -346,6 +341,17 @@ class Agent:
                 )
                 await self._coordinate(keeps_anchor=keeps_anchor)
                 await self._update_defaults()
+
+    async def _check_stranded(self, primary: Report | None) -> None:
+        name, keys, stranded = self.site.name, self._keys or {}, self._stranded
+        is_awaited = name in absent_standbys.recorded(keys)
+        stranded.poll(self._state, self.report(), primary, self._reports(), is_awaited=is_awaited)
+        try:
+            await stranded.record(self._state)
+        except OSError as error:
+            self._log_failure(error)
+        if stranded.is_cleared:
+            await absent_standbys.drop(self._etcd, keys, {name})
 
     def _unrecorded_standbys(self) -> set[str]:
         if self._has_database_run:
@@ -370,6 +376,7 @@ class Agent:
             primary=primary,
             reports=self._reports(),
             turn=(self._keys or {}).get(etcd.CLONING),
+            is_awaited=self.site.name in absent_standbys.recorded(self._keys or {}),
             work=(self._recovery, startup_progress.copying_work(data)) if is_silent else None,
         )
 

@@ -81,6 +81,10 @@ def keep_after_swap(site: Site) -> None:
     replace_durably(data / _KEEP, "", like=(data / "PG_VERSION").stat())
 
 
+def unmark(site: Site) -> None:
+    (site.home.database / _KEEP).unlink(missing_ok=True)
+
+
 def is_kept(site: Site) -> bool:
     return (site.home.database / _KEEP).exists()
 

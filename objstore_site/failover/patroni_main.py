@@ -17,7 +17,7 @@ import patroni.postgresql  # before `ha`, whose imports are otherwise circular
 from patroni import global_config, ha
 from patroni.__main__ import main
 from patroni.collections import CaseInsensitiveSet
-from patroni.dcs import Member
+from patroni.dcs import Cluster, Leader, Member
 from patroni.postgresql.rewind import Rewind
 from patroni.postgresql.sync import SyncHandler
 from patroni.quorum import QuorumStateResolver, Transition
@@ -69,12 +69,28 @@ class CatchUpResolver(QuorumStateResolver):
 
 
 class KeepingRewind(Rewind):
-    """A standby's diverged commits may be acknowledged ones, so `stranded.py` deals with it."""
+    """Leaves a copy to `stranded.py` if its diverged commits may be acknowledged ones."""
 
     @property
     def enabled(self) -> bool:
         mark = self._postgresql.config.get("no_rewind_if_exists")
-        return super().enabled and not (mark and os.path.exists(mark))
+        is_kept = (mark and os.path.exists(mark)) or _is_awaited(self._postgresql.name)
+        return super().enabled and not is_kept
+
+
+class KeepingHa(ha.Ha):
+    """A stream starts at the beginning of a segment, so it would overwrite the diverged WAL."""
+
+    def _get_node_to_follow(self, cluster: Cluster) -> Leader | Member | None:
+        if _is_awaited(self.state_handler.name):
+            return None
+        return super()._get_node_to_follow(cluster)
+
+
+def _is_awaited(name: str) -> bool:
+    """See `absent_standbys.py`. Unlike the server's settings, these are as recent as the leader."""
+    parameters = (global_config.get("postgresql") or {}).get("parameters") or {}
+    return name in parameters.get("objstore.absent_standbys", "").split(",")
 
 
 class VotingHa(ha.Ha):
@@ -117,11 +133,13 @@ class VotingHa(ha.Ha):
 # As PID 1, Patroni runs in a child of `multiprocessing`, which may import this module afresh.
 if __name__ in ("__main__", "__mp_main__"):
     vars(patroni.postgresql).update(SyncHandler=RecheckingSyncHandler)
-    vars(ha).update(QuorumStateResolver=CatchUpResolver, Ha=VotingHa, Rewind=KeepingRewind)
+    vars(ha).update(QuorumStateResolver=CatchUpResolver)
     if __spec__:
         from objstore_site.failover.rollback_guard import RollbackGuard
 
         vars(ha).update(Ha=type("GuardedHa", (RollbackGuard, VotingHa), {}))
+    else:
+        vars(ha).update(Ha=type("GuardedHa", (KeepingHa, VotingHa), {}), Rewind=KeepingRewind)
 if __name__ == "__main__":
     del sys.argv[0]
     main()

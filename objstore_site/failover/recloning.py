@@ -42,6 +42,8 @@ class Observation:
     reports: Mapping[str, Report]
     # The key that says whose turn it is to be cloned.
     turn: Entry | None
+    # Whether collection is held for this copy, which may have the last commits.
+    is_awaited: bool = False
     # Changes while a recovery, a rewind or a first clone advances.
     work: object = None
 
@@ -108,7 +110,8 @@ class Recloner:
             await self._give_up(now, str(error))
             return False
         if now.own.awaits_comparison and not self.is_cloning:
-            self._stalled.duration_s(True)
+            # An awaited copy has not tried to stream yet.
+            self._stalled.duration_s(not now.is_awaited)
             return False
         if now.own.wal_timeline > primary.wal_timeline > 0:
             await self._give_up(now, "Its copy has a later timeline than the primary, and is kept.")
@@ -116,7 +119,9 @@ class Recloner:
         if damage_plan.may_replace(now.own, primary) and not self.is_cloning:
             return True
         lsn = now.state.received_lsn
-        limit_s = _WAL_GONE_S if lsn < primary.oldest_wal_lsn else _NOT_STREAMING_S
+        # A copy that is still awaited after its comparison has diverged, and commits wait for it.
+        is_urgent = now.is_awaited and not (self.is_cloning or primary.standbys)
+        limit_s = _WAL_GONE_S if is_urgent or lsn < primary.oldest_wal_lsn else _NOT_STREAMING_S
         if not lsn:
             limit_s = _STUCK_S if now.own.wal_lsn else min(_STUCK_S, _UNREADABLE_S)
         if self._stalled.duration_s(True) <= limit_s and not self._keeps_failing(now):
@@ -152,10 +157,16 @@ class Recloner:
             self._starts.clear()
             self.is_cloning, self._source = True, primary.profile.name
             self.activity = "It is being cloned again, beside its old copy."
-            self._copying = asyncio.create_task(self._copy(now.own, primary))
+            self._copying = asyncio.create_task(self._copy(now, primary))
 
-    async def _copy(self, own: Report, primary: Report) -> None:
-        site = self._site
+    async def _copy(self, now: Observation, primary: Report) -> None:
+        site, own = self._site, now.own
+        if now.is_awaited and not clones.is_kept(site):
+            with suppress(FileNotFoundError):
+                await asyncio.to_thread(clones.keep_after_swap, site)
+                log.warning(
+                    "This copy is kept: it is damaged, so its last commits cannot be merged"
+                )
         # The runner stops a damaged standby, which would confirm commits that the clone lacks.
         server = EmbeddedPostgres(site.home.database, site.postgres_sockets)
         deadline = monotonic() + _STOPPED_WITHIN_S

@@ -3,6 +3,9 @@
 A standby gets only WAL that its primary has flushed. If it has commits that the present primary
 lacks, these were probably acknowledged, unlike the last ones of a former primary. So Patroni never
 rewinds it, and it is cloned only after `recovery/stranded_changes.py` has run.
+
+A member is awaited if `absent_standbys.py` has recorded it. It is then always compared, even a
+former primary, and Patroni lets it stream only afterwards.
 """
 
 from __future__ import annotations
@@ -25,6 +28,8 @@ log = logging.getLogger("objstore_site.ha.guards")
 
 # Longer than a standby needs to find a new primary.
 _STRANDED_AFTER_S = 8.0
+# An awaited one does not look for it, and only has to finish its own WAL.
+_REPLAYED_AFTER_S = 2.0
 _RETRY_AFTER_S, _COMPARISON_S = 10.0, 1800.0
 # How long a copy that does not answer is expected to start.
 _STARTS_WITHIN_S = 60.0
@@ -35,6 +40,8 @@ class StrandedStandby:
         self._site = site
         # Whether the copy may have commits of its own, so that nothing must replace it yet.
         self.awaits_comparison = False
+        # Whether it is awaited, and a comparison has found that it has no changes of its own.
+        self.is_cleared = False
         # Why the last comparison did not finish.
         self.failure = ""
         self._stranded, self._silent = Condition(), Condition()
@@ -43,19 +50,18 @@ class StrandedStandby:
         self._compared: tuple[int, int] | None = None
         self._comparing = (0, 0)
         self._not_before = 0.0
-        self._is_given_up = False
+        self._replayed_lsn = 0
 
-    async def record(self, state: DatabaseState, *, is_awaited: bool) -> None:
-        """Keep the files up to date. `is_awaited` if collection is held for this standby."""
+    async def record(self, state: DatabaseState) -> None:
+        """Keep the files up to date."""
         file = self._site.standby_file
         if state.is_streaming and not file.exists():
             await asyncio.to_thread(replace_durably, file, "")
-        elif state.is_primary and file.exists():
-            file.unlink()
-            await asyncio.to_thread(sync_directory, file.parent)
-        elif is_awaited and self._is_given_up and not clones.is_kept(self._site):
-            # A diverged standby no longer starts once it has learnt of the new timeline.
-            await asyncio.to_thread(clones.keep_after_swap, self._site)
+        elif state.is_primary:
+            clones.unmark(self._site)  # every clone of it would have the mark
+            if file.exists():
+                file.unlink()
+                await asyncio.to_thread(sync_directory, file.parent)
 
     def poll(
         self,
@@ -63,22 +69,28 @@ class StrandedStandby:
         own: Report,
         primary: Report | None,
         reports: Mapping[str, Report],
+        *,
+        is_awaited: bool,
     ) -> None:
         """Start or collect a comparison."""
         if self._task is not None and self._task.done():
             self.failure, self._task = self._task.result(), None
             self._compared = None if self.failure else self._comparing
             self._not_before = monotonic() + _RETRY_AFTER_S
-        is_suspect = not (state.is_primary or state.is_streaming or own.damage)
-        is_suspect = is_suspect and own.wal_lsn > 0 and self._site.standby_file.exists()
+        is_suspect = not (state.is_primary or state.is_streaming or own.damage) and own.wal_lsn > 0
+        is_suspect = is_suspect and (is_awaited or self._site.standby_file.exists())
         is_lost = self._silent.duration_s(not state.received_lsn) > _STARTS_WITHIN_S
-        self._is_given_up = is_suspect and is_lost
         subject = (own.wal_lsn, primary.wal_timeline if primary else 0)
         self.awaits_comparison = is_suspect and not is_lost and subject != self._compared
+        is_compared = is_awaited and is_suspect and subject == self._compared
+        self.is_cleared = is_compared and not clones.is_kept(self._site)
         if not self.awaits_comparison:
             self.failure = ""
-        is_ready = self.awaits_comparison and primary is not None and bool(state.received_lsn)
-        if self._stranded.duration_s(is_ready) <= _STRANDED_AFTER_S or self._task is not None:
+        has_replayed = 0 < state.received_lsn == self._replayed_lsn
+        self._replayed_lsn = state.received_lsn
+        is_ready = self.awaits_comparison and primary is not None and has_replayed
+        wait_s = _REPLAYED_AFTER_S if is_awaited else _STRANDED_AFTER_S
+        if self._stranded.duration_s(is_ready) <= wait_s or self._task is not None:
             return
         if monotonic() >= self._not_before and not _is_behind_another(own, reports):
             self._comparing, self._task = subject, asyncio.create_task(self._compare())

@@ -151,7 +151,8 @@ class Survey:
         if not roster.anchor and 2 * len(left) > len(roster.voters):
             return (
                 f"The members {', '.join(left)} are a majority. While they run, they choose a"
-                " primary that has every commit; see logs/patroni.log if they do not."
+                " primary that has every commit; see logs/patroni.log if they do not. If they wait"
+                " for a member that is down, start it: a recovery gives up its last commits."
             )
         if best := gate.newer_host(site, roster, self.reports):
             return f"{best} has a newer copy of the database. Run this there."

@@ -32,6 +32,7 @@ SELECT FROM unnest(%s::text[], %s::bigint[], %s::timestamptz[]) AS theirs (xid, 
 """
 # Transactions that are open on the standby never end there, so they hold no change back.
 _NO_HORIZON = str((1 << 63) - 1)
+_HAS_STANDBY = "SELECT FROM pg_stat_replication WHERE state = 'streaming'"
 
 
 def are_missing(standby: Connection, primary: Connection, name: str) -> bool:
@@ -44,6 +45,9 @@ def are_missing(standby: Connection, primary: Connection, name: str) -> bool:
 def journal(standby: Connection, primary: Connection) -> None:
     """Repeatable. Raises `JournalUnusable` if the drives no longer have the standby's journal."""
     here = storage()
+    # It takes the marks of two drives to start the merge. But no node can register until the
+    # primary has a standby, which this host becomes only afterwards. One mark holds collection.
+    copies, marks = (files.ENOUGH, 2) if primary.execute(_HAS_STANDBY).rowcount else (1, 1)
     source = sources.Nodes(here.stores)
     baseline = Baseline(standby, source, lambda: None)
     for _ in chain(baseline.rows(), baseline.changes()):
@@ -57,13 +61,13 @@ def journal(standby: Connection, primary: Connection) -> None:
         header = JournalHeader(
             kind="jrn", cluster=here.cluster, lineage=lineage, number=number, after=last
         )
-        _write(here, header, changes)
+        _write(here, header, changes, copies)
         last = Place(*changes[-1][:2])
     [(history,)] = standby.execute("SELECT id FROM database_history WHERE is_current")
     known = primary.execute("SELECT position + 1 FROM database_history WHERE id = %s", [history])
     position = max([last.xid, *(row[0] for row in known)])
     mark = Mark(history=history, position=position, lineage=lineage, journaled=last.xid)
-    run(marking.mark_ahead(config(), mark))
+    run(marking.mark_ahead(config(), mark, marks))
 
 
 def _end_of_files(source: sources.Nodes, lineage: UUID, first_number: int) -> Place:
@@ -96,10 +100,12 @@ def _end_of(
     return None
 
 
-def _write(here: Storage, header: JournalHeader, changes: list[tuple[int, int, str]]) -> None:
+def _write(
+    here: Storage, header: JournalHeader, changes: list[tuple[int, int, str]], enough: int
+) -> None:
     encoder = Encoder(header)
     pieces = [encoder.head()]
     pieces += [encoder.entry(xid, row, payload.encode()) for xid, row, payload in changes]
     name = JournalName(header.number, files.new_attempt(), "jrn")
     drives = files.drives_for(here.for_journal(), here.cluster, silent=here.silent())
-    run(files.write(here.stores, drives, name, [*pieces, encoder.foot()]))
+    run(files.write(here.stores, drives, name, [*pieces, encoder.foot()], enough=enough))

@@ -23,7 +23,7 @@ class Hold:
     unverified: list[int]
     refuses_requests: bool = False
     damage: str = ""
-    # The hosts whose standbys were away when the primary last started.
+    # The members that were away when the database last started.
     absent_standbys: Sequence[str] = ()
 
     def __bool__(self) -> bool:
@@ -60,7 +60,10 @@ class Hold:
             return "Start the missing hosts, or remove them or their drives if they are lost."
         if self.absent_standbys:
             host = self.absent_standbys[0]
-            return f"Start {host}. If it is lost, run `objstore cluster remove-host {host}`."
+            return (
+                f"This ends once {host} runs and has been compared with the primary. Only if it is"
+                f" lost for good, run `objstore cluster remove-host {host}`."
+            )
         return ""
 
     def to_dict(self) -> dict[str, Any]:

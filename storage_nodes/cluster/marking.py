@@ -116,7 +116,7 @@ async def mark_drives(settings: Config) -> None:
                 await marker.close()
 
 
-async def mark_ahead(settings: Config, mark: Mark) -> None:
+async def mark_ahead(settings: Config, mark: Mark, enough: int) -> None:
     """Give the drives a mark that the database lacks. Raises `QuorumNotMet` if too few have it.
 
     The mark of any other history that the database lacks stays.
@@ -132,7 +132,7 @@ async def mark_ahead(settings: Config, mark: Mark) -> None:
                     await _send(node, uuid, line, _Verdict(mark, False, {uuid}, {}))
                 elif seen["lineage"] == str(mark.lineage):
                     shown += 1
-        if shown >= 2:  # see `history_is_outdated()`
+        if shown >= enough:
             return
     raise QuorumNotMet("Too few drives have taken the mark of the newer data.")
 

@@ -51,7 +51,7 @@ CREATE OR REPLACE FUNCTION history_covers(mark jsonb) RETURNS boolean LANGUAGE s
          WHERE id = (mark ->> 'history')::uuid AND position >= (mark ->> 'position')::bigint)
 $$;
 
--- history_absent_standbys: the hosts that may have commits which the primary lost before its start.
+-- history_absent_standbys: the hosts that may have commits which another member has lost.
 -- See objstore_site/failover/absent_standbys.py.
 CREATE OR REPLACE FUNCTION history_absent_standbys() RETURNS text[] LANGUAGE sql STABLE AS $$
     SELECT string_to_array(coalesce(current_setting('objstore.absent_standbys', true), ''), ',')

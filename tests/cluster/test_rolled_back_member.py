@@ -122,6 +122,17 @@ def absent_standbys(host):
         return None
 
 
+def start_and_kill_before_comparison(host):
+    host.start(wait=False)
+    deadline = time.monotonic() + 120
+    while not (checks := named(host, "stranded_check")):
+        assert time.monotonic() < deadline
+        time.sleep(0.05)
+    send(signal.SIGSTOP, checks)
+    time.sleep(6)  # time enough to stream from the primary
+    host.kill()
+
+
 def test_the_commit_is_merged_when_its_standby_returns(cluster):
     primary, lagging, confirming = lose_the_last_commit(cluster)
     lagging.start(wait=False)
@@ -132,6 +143,7 @@ def test_the_commit_is_merged_when_its_standby_returns(cluster):
     collection = primary.manage_json("cluster", "status")["collection"]
     assert (collection["held"], collection["absent_standbys"]) == (True, [confirming.name])
     assert primary.sql("SELECT may_collect()") == [(False,)]
+    start_and_kill_before_comparison(confirming)
 
     confirming.start(wait=False)
 
@@ -145,6 +157,34 @@ def test_the_commit_is_merged_when_its_standby_returns(cluster):
     successor = cluster.settled()
     assert [read(cluster, successor, key) for key in ("before", "later")] == [b"before", b"later"]
     wait_for(lambda: successor.sql("SELECT may_collect()") == [(True,)], "collection")
+
+
+def test_its_standby_gives_its_changes_and_is_cloned_while_the_other_one_is_down(cluster):
+    primary, lagging, confirming = lose_the_last_commit(cluster)
+    lagging.start(wait=False)
+    primary.start()
+    lagging.wait_until_ready()
+    cluster.client(primary).put_object(Bucket="photos", Key="later", Body=b"later")
+    lagging.kill()
+
+    confirming.start(wait=False)
+
+    def is_kept():
+        return list(confirming.home.glob("postgresql.2*"))
+
+    wait_for(is_kept, "its clone", within_s=200, tail=cluster.log_tail)
+    assert primary.sql("SELECT may_collect()") == [(False,)]
+    lagging.start()
+    primary = cluster.settled()
+    collection = primary.manage_json("cluster", "status")["collection"]
+    assert "objstore reconcile" in collection["reason"]
+    primary.manage("reconcile", "--yes")
+    wait_for(
+        lambda: read(cluster, primary, "acknowledged") == b"acknowledged",
+        "the merge",
+        within_s=200,
+        tail=cluster.log_tail,
+    )
 
 
 def test_a_primary_that_etcd_knows_to_have_gone_back_waits_for_that_standby(cluster):
@@ -184,6 +224,58 @@ def test_a_standby_that_etcd_knows_to_have_gone_back_waits_for_the_primary(clust
     assert read(cluster, primary, "acknowledged") == b"acknowledged"
 
 
+def test_the_commit_is_merged_when_the_former_primary_returns(cluster):
+    primary = cluster.settled()
+    lagging, confirming = (host for host in cluster.hosts if host is not primary)
+    for host in cluster.hosts:
+        send(signal.SIGSTOP, dispatcher(host))
+    stall(lagging)
+    send(signal.SIGSTOP, named(primary, "patroni_main"))
+    take_snapshot(confirming)
+    cluster.client(primary).put_object(Bucket="photos", Key="acknowledged", Body=b"acknowledged")
+    cut_power(cluster)
+    reset_to_snapshot(confirming)
+    lagging.start(wait=False)
+    confirming.start()
+    cluster.client(confirming).put_object(Bucket="photos", Key="later", Body=b"later")
+    assert read(cluster, confirming, "acknowledged") is None
+    assert absent_standbys(confirming) == [primary.name]
+    start_and_kill_before_comparison(primary)
+
+    primary.start(wait=False)
+
+    wait_for(
+        lambda: read(cluster, confirming, "acknowledged") == b"acknowledged",
+        "the merge",
+        within_s=300,
+        tail=cluster.log_tail,
+    )
+    successor = cluster.settled()
+    assert [read(cluster, successor, key) for key in ("before", "later")] == [b"before", b"later"]
+    wait_for(lambda: successor.sql("SELECT may_collect()") == [(True,)], "collection")
+
+
+def test_a_former_primary_without_changes_of_its_own_is_rewound(cluster):
+    primary = cluster.settled()
+    first, second = (host for host in cluster.hosts if host is not primary)
+    for host in (first, second):
+        stall(host)
+    primary.sql("SELECT pg_switch_wal()")
+    primary.sql("CHECKPOINT")
+    for host in cluster.hosts:
+        send(signal.SIGSTOP, dispatcher(host))
+    cut_power(cluster)
+    first.start(wait=False)
+    second.start()
+    assert absent_standbys(second) == [primary.name]
+
+    primary.start(wait=False)
+
+    wait_for(lambda: absent_standbys(second) == [], "the release", within_s=120)
+    assert cluster.settled().view.roster.epoch == 0
+    assert "pg_rewind exit code=0" in (Home(primary.home).logs / "patroni.log").read_text()
+
+
 def test_two_members_serve_after_a_power_cut_and_collect_once_the_third_is_back(cluster):
     primary = cluster.settled()
     present, late = (host for host in cluster.hosts if host is not primary)
@@ -198,3 +290,17 @@ def test_two_members_serve_after_a_power_cut_and_collect_once_the_third_is_back(
     wait_for(lambda: absent_standbys(primary) == [], "the release", tail=cluster.log_tail)
     assert cluster.settled().view.roster.epoch == 0
     assert not list(late.home.glob("postgresql.*"))
+
+
+def test_an_awaited_standby_replaces_the_only_other_one(cluster):
+    primary = cluster.settled()
+    present, late = (host for host in cluster.hosts if host is not primary)
+    cut_power(cluster)
+    present.start(wait=False)
+    primary.start()
+    present.kill()
+
+    late.start()
+
+    cluster.client(late).put_object(Bucket="photos", Key="later", Body=b"later")
+    assert read(cluster, late, "before") == b"before"

@@ -1,4 +1,4 @@
-"""For which standbys collection is held after `a`, the last primary, has started again."""
+"""For which members collection is held after `a` has started again."""
 
 import json
 
@@ -24,13 +24,14 @@ class Etcd:
         return True
 
 
-def report(name, members="abc", timeline=3, standbys=()):
+def report(name, members="abc", timeline=3, standbys=(), **fields):
     hosts = tuple(Host(profile=Profile(name=one, address=one), role=Role.VOTER) for one in members)
     return Report(
         profile=Profile(name=name, address=name),
         roster=Roster(is_ha=True, anchor="", hosts=hosts),
         wal_timeline=timeline,
         standbys=standbys,
+        **fields,
     )
 
 
@@ -41,10 +42,12 @@ def report(name, members="abc", timeline=3, standbys=()):
         pytest.param({"leader": "a"}, {"c"}, id="its lease has not ended"),
         pytest.param({"voters": "b"}, set(), id="the silent standby confirmed nothing"),
         pytest.param({"leader": "b"}, set(), id="another member leads"),
-        pytest.param({"last": "c", "voters": "a,b"}, set(), id="an ordinary failover"),
+        pytest.param({"last": "c", "voters": "a,b"}, {"c"}, id="its last primary is silent"),
+        pytest.param({"last": "c", "voters": "b"}, set(), id="it has no vote"),
+        pytest.param({"last": "c", "voters": "a,b", "leader": "b"}, set(), id="it is too late"),
     ],
 )
-async def test_the_silent_voters_of_the_last_primary_are_recorded_once(state, expected):
+async def test_the_silent_members_that_share_its_last_commits_are_recorded_once(state, expected):
     etcd, reports = Etcd(**state), {name: report(name) for name in "ab"}
 
     assert absent_standbys.unrecorded("a", etcd.keys, reports) == expected
@@ -52,6 +55,21 @@ async def test_the_silent_voters_of_the_last_primary_are_recorded_once(state, ex
     await absent_standbys.record(etcd, etcd.keys, expected)
     assert absent_standbys.recorded(etcd.keys) == expected
     assert not absent_standbys.unrecorded("a", etcd.keys, reports)
+
+
+@pytest.mark.parametrize(
+    ("last", "expected"),
+    [
+        pytest.param({"wal_lsn": 9}, {"c"}, id="it is ahead"),
+        pytest.param({"wal_lsn": 0}, {"c"}, id="its position is unknown"),
+        pytest.param({"wal_lsn": 8}, set(), id="it has nothing more"),
+        pytest.param({"wal_lsn": 9, "is_primary": True}, set(), id="it still leads"),
+    ],
+)
+def test_a_voter_records_a_last_primary_that_could_lose_the_election(last, expected):
+    reports = {"a": report("a", wal_lsn=8), "c": report("c", **last)}
+
+    assert absent_standbys.unrecorded("a", Etcd(last="c", voters="a,b").keys, reports) == expected
 
 
 @pytest.mark.parametrize(

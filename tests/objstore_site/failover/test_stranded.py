@@ -23,7 +23,14 @@ class Member:
         self.site, self.now, self.outcomes = site, 0.0, []
         for module in (stranded, guards, recloning):
             monkeypatch.setattr(module, "monotonic", lambda: self.now)
-        monkeypatch.setattr(recloning, "Source", EndlessSource)
+        has_begun = self.has_begun_to_clone = asyncio.Event()
+
+        class Source(EndlessSource):
+            async def clone(self, *arguments):
+                has_begun.set()
+                await super().clone(*arguments)
+
+        monkeypatch.setattr(recloning, "Source", Source)
         self.standby = stranded.StrandedStandby(site)
         self.recloner = recloning.Recloner(site, etcd := Etcd())
         self.etcd, self.standby._compare = etcd, self.compare
@@ -37,11 +44,14 @@ class Member:
     async def run(self, state, seconds, *others, is_awaited=False):
         for _ in range(seconds):
             self.now += 1
-            self.standby.poll(state, self.own, self.primary, dict(enumerate(others)))
-            await self.standby.record(state, is_awaited=is_awaited)
+            reports = dict(enumerate(others))
+            self.standby.poll(state, self.own, self.primary, reports, is_awaited=is_awaited)
+            await self.standby.record(state)
             own = replace(self.own, awaits_comparison=self.standby.awaits_comparison)
             seen = {"own": own, "primary": self.primary, "reports": {}, "turn": self.etcd.turn}
-            await self.recloner.check(recloning.Observation(state=state, **seen))
+            await self.recloner.check(
+                recloning.Observation(state=state, is_awaited=is_awaited, **seen)
+            )
             await asyncio.sleep(0)
 
 
@@ -80,6 +90,39 @@ async def test_a_former_primary_is_not_compared(member):
     assert not member.site.standby_file.exists()
 
 
+@pytest.mark.parametrize("has_changes", [True, False])
+async def test_an_awaited_former_primary_is_cleared_only_by_a_comparison(member, has_changes):
+    await member.run(STUCK, 300, is_awaited=True)
+    assert (member.recloner.is_cloning, member.standby.is_cleared) == (False, False)
+
+    member.outcomes.append("")
+    if has_changes:
+        clones.keep_after_swap(member.site)
+    while member.standby.awaits_comparison:
+        await member.run(STUCK, 1, is_awaited=True)
+
+    assert member.standby.is_cleared is not has_changes
+    await member.run(STUCK, 20, is_awaited=has_changes)
+    assert member.recloner.is_cloning is has_changes
+
+
+async def test_a_copy_is_compared_only_after_it_has_replayed_its_wal(member):
+    member.outcomes.append("")
+
+    for lsn in range(1, 30):
+        await member.run(DatabaseState(received_lsn=lsn), 1, is_awaited=True)
+
+    assert member.outcomes
+
+
+async def test_a_kept_copy_that_is_promoted_does_not_pass_its_mark_to_clones(member):
+    clones.keep_after_swap(member.site)
+
+    await member.run(DatabaseState(is_primary=True, received_lsn=9), 1)
+
+    assert not clones.is_kept(member.site)
+
+
 async def test_neither_is_a_standby_that_soon_finds_its_primary_nor_one_behind_another(member):
     member.outcomes.append("")
     await member.run(STREAMING, 1)
@@ -96,7 +139,8 @@ async def test_neither_is_a_standby_that_soon_finds_its_primary_nor_one_behind_a
 @pytest.mark.parametrize("is_awaited", [True, False])
 async def test_an_awaited_copy_that_does_not_start_outlasts_its_clone(member, is_awaited):
     await member.run(STREAMING, 1)
-    await member.run(DatabaseState(), 70, is_awaited=is_awaited)
+    await member.run(DatabaseState(), 1000, is_awaited=is_awaited)
+    await asyncio.wait_for(member.has_begun_to_clone.wait(), 30)
     member.site.home.database.rename(clones.replaced(member.site))
 
     clones.retire_replaced(member.site)

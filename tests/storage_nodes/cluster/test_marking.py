@@ -137,9 +137,9 @@ async def test_marks_for_a_standbys_changes_stop_the_store_and_are_not_replaced(
     async with watched(node, rows) as it:
         await it.until(it.removable, [True, True])
 
-        await mark_ahead(settings, first)
+        await mark_ahead(settings, first, 2)
         with pytest.raises(QuorumNotMet):
-            await mark_ahead(settings, other)
+            await mark_ahead(settings, other, 1)
 
         await it.health.round()
         assert it.is_outdated()

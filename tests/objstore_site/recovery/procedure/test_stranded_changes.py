@@ -18,7 +18,7 @@ from tests.support.rebuilding import spill
 def marks(monkeypatch):
     given = []
 
-    async def mark_ahead(settings, mark):
+    async def mark_ahead(settings, mark, enough):
         given.append(mark)
 
     monkeypatch.setattr(stranded_changes.marking, "mark_ahead", mark_ahead)
