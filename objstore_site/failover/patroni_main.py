@@ -12,6 +12,7 @@ import logging
 import os
 import sys
 from collections.abc import Collection, Iterator
+from time import monotonic
 
 import patroni.postgresql  # before `ha`, whose imports are otherwise circular
 from patroni import global_config, ha
@@ -23,6 +24,9 @@ from patroni.postgresql.sync import SyncHandler
 from patroni.quorum import QuorumStateResolver, Transition
 
 log = logging.getLogger("patroni.ha")
+
+# How long a last primary that is starting has to take over again.
+_YIELD_S = 60.0
 
 
 class RecheckingSyncHandler(SyncHandler):
@@ -79,9 +83,34 @@ class KeepingRewind(Rewind):
 
 
 class KeepingHa(ha.Ha):
-    """A stream starts at the beginning of a segment, so it would overwrite the diverged WAL."""
+    """Protects the last commits of a member that is awaited."""
+
+    # The version of the voters' record that names the last primary, and since when this yields.
+    _yielding: tuple[object, float] | None = None
+
+    def _is_healthiest_node(
+        self,
+        members: Collection[Member],
+        check_replication_lag: bool = True,
+        leader: Leader | None = None,
+    ) -> bool:
+        is_healthiest = super()._is_healthiest_node(members, check_replication_lag, leader)
+        return is_healthiest and not self._yields_to_last_primary()
+
+    def _yields_to_last_primary(self) -> bool:
+        """If that takes over again, its last commits need no merge."""
+        sync = self.cluster.sync
+        last = [one for one in self.cluster.members if one.name == sync.leader and one.api_url]
+        if not last or last[0].name == self.state_handler.name or not _is_awaited(last[0].name):
+            return False
+        if self._yielding is None or self._yielding[0] != sync.version:
+            self._yielding = sync.version, monotonic()
+        [status] = self.fetch_nodes_statuses(last)
+        has_nothing_more = 0 < status.wal_position <= self.state_handler.last_operation()
+        return not has_nothing_more and monotonic() - self._yielding[1] < _YIELD_S
 
     def _get_node_to_follow(self, cluster: Cluster) -> Leader | Member | None:
+        """A stream starts at the beginning of a segment, so it would overwrite the diverged WAL."""
         if _is_awaited(self.state_handler.name):
             return None
         return super()._get_node_to_follow(cluster)

@@ -123,7 +123,8 @@ class Recloner:
         is_urgent = now.is_awaited and not (self.is_cloning or primary.standbys)
         limit_s = _WAL_GONE_S if is_urgent or lsn < primary.oldest_wal_lsn else _NOT_STREAMING_S
         if not lsn:
-            limit_s = _STUCK_S if now.own.wal_lsn else min(_STUCK_S, _UNREADABLE_S)
+            is_patient = now.own.wal_lsn and not is_urgent
+            limit_s = _STUCK_S if is_patient else min(_STUCK_S, _UNREADABLE_S)
         if self._stalled.duration_s(True) <= limit_s and not self._keeps_failing(now):
             return False
         if self.is_cloning:

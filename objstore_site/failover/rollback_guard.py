@@ -50,7 +50,7 @@ class RollbackGuard(Ha):
             self._waiting_since = None
             with suppress(OSError):
                 self._override.unlink()
-                self._condition = self._condition and _OVERRIDDEN
+                self._condition = _OVERRIDDEN
             if self.is_leader():
                 self._condition = ""
         return result

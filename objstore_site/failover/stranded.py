@@ -31,6 +31,8 @@ _STRANDED_AFTER_S = 8.0
 # An awaited one does not look for it, and only has to finish its own WAL.
 _REPLAYED_AFTER_S = 2.0
 _RETRY_AFTER_S, _COMPARISON_S = 10.0, 1800.0
+# How long its changes wait for a silent host, without which the cluster does not merge by itself.
+_HOSTS_WITHIN_S = 300.0
 # How long a copy that does not answer is expected to start.
 _STARTS_WITHIN_S = 60.0
 
@@ -90,16 +92,19 @@ class StrandedStandby:
         self._replayed_lsn = state.received_lsn
         is_ready = self.awaits_comparison and primary is not None and has_replayed
         wait_s = _REPLAYED_AFTER_S if is_awaited else _STRANDED_AFTER_S
-        if self._stranded.duration_s(is_ready) <= wait_s or self._task is not None:
+        waited_s = self._stranded.duration_s(is_ready)
+        if primary is None or waited_s <= wait_s or self._task is not None:
             return
         if monotonic() >= self._not_before and not _is_behind_another(own, reports):
-            self._comparing, self._task = subject, asyncio.create_task(self._compare())
+            marks = _marks(primary, reports, waited_s)
+            self._comparing, self._task = subject, asyncio.create_task(self._compare(marks))
 
-    async def _compare(self) -> str:
+    async def _compare(self, marks: int) -> str:
         """Returns why it did not finish, if it did not."""
         try:
             process = await asyncio.create_subprocess_exec(
                 *python_command("objstore_site.failover.stranded_check"),
+                str(marks),
                 stdout=asyncio.subprocess.PIPE,
             )
             try:
@@ -115,6 +120,18 @@ class StrandedStandby:
         if output:
             log.warning("%s", output)
         return ""
+
+
+def _marks(primary: Report, reports: Mapping[str, Report], waited_s: float) -> int:
+    """Two marks stop the store until it has merged, which needs every host.
+
+    And no node can register until the primary has a standby, which this host becomes afterwards.
+    """
+    if not any(one.is_streaming for one in primary.standbys):
+        return 1
+    if all(host.name in reports for host in primary.roster.hosts):
+        return 2
+    return int(waited_s > _HOSTS_WITHIN_S)
 
 
 def _is_behind_another(own: Report, reports: Mapping[str, Report]) -> bool:

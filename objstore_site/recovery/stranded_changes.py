@@ -5,7 +5,10 @@ The store is running. `standby` is in a repeatable-read transaction, and gets no
 
 from __future__ import annotations
 
+import json
+from collections.abc import Collection
 from itertools import chain, groupby
+from typing import Any, NamedTuple
 from uuid import UUID
 
 from objstore_core.base.config import config
@@ -22,52 +25,111 @@ from workers.handlers.journaling.journal import KEEP_DAYS, MOST_CHANGES
 from workers.helpers.storage import Storage, run, storage
 
 _LATEST = "SELECT xid::text, id, at FROM change c ORDER BY c.xid DESC, id DESC LIMIT %s"
+_THEIRS = "unnest(%(xids)s::text[], %(ids)s::bigint[], %(times)s::timestamptz[]) t (xid, id, at)"
 # The primary may have dropped older changes, unless it has held them for this standby.
-_LACKS_ANY = """
-SELECT FROM unnest(%s::text[], %s::bigint[], %s::timestamptz[]) AS theirs (xid, id, at)
- WHERE (theirs.at > now() - make_interval(days => %s) OR %s = ANY (history_absent_standbys()))
-   AND NOT EXISTS (SELECT FROM change c
-                    WHERE (c.xid, c.id, c.at) = (theirs.xid::xid8, theirs.id, theirs.at))
- LIMIT 1
+_LACKING = f"""
+SELECT xid, id FROM {_THEIRS}
+ WHERE (t.at > now() - make_interval(days => %(days)s) OR %(name)s = ANY (
+            string_to_array(current_setting('objstore.absent_standbys', true), ',')))
+   AND NOT EXISTS (SELECT FROM change c WHERE (c.xid, c.id, c.at) = (t.xid::xid8, t.id, t.at))
 """
+# No client has asked for the others, so they are not worth the pause of a merge.
+_OF_CLIENTS = """
+SELECT kind, bucket_id::text, key, body FROM change c
+  JOIN unnest(%s::text[], %s::bigint[]) t (xid, id) ON (c.xid, c.id) = (t.xid::xid8, t.id)
+ WHERE kind NOT IN ('segment', 'move')
+   AND coalesce(body ->> 'table', '') NOT IN ('daily_traffic', 'clock_state', 'event_checkpoint')
+"""
+# Of these keys, those whose null version the primary has changed by itself, and how it did last.
+_LAST_OWN_CHANGE = f"""
+SELECT DISTINCT ON (bucket_id, key) bucket_id::text, key, kind FROM change c
+  JOIN unnest(%(buckets)s::uuid[], %(keys)s::text[]) k (bucket_id, key) USING (bucket_id, key)
+ WHERE c.xid >= %(oldest)s::xid8 AND kind IN ('put', 'complete', 'marker', 'delete')
+   AND (body -> 'is_null')::boolean
+   AND NOT EXISTS (SELECT FROM {_THEIRS} WHERE (c.xid, c.id, c.at) = (t.xid::xid8, t.id, t.at))
+ ORDER BY bucket_id, key, seq DESC
+"""
+_WRITES = ("put", "complete", "marker")
+_OF_VERSIONS = (*_WRITES, "amend", "move", "delete")
 # Transactions that are open on the standby never end there, so they hold no change back.
 _NO_HORIZON = str((1 << 63) - 1)
-_HAS_STANDBY = "SELECT FROM pg_stat_replication WHERE state = 'streaming'"
 
 
-def are_missing(standby: Connection, primary: Connection, name: str) -> bool:
-    """Whether the primary lacks any of the last changes on the standby of that host."""
-    rows = standby.execute(_LATEST, [MOST_CHANGES]).fetchall()
-    columns = [[row[index] for row in rows] for index in range(3)]
-    return bool(rows and primary.execute(_LACKS_ANY, [*columns, KEEP_DAYS, name]).rowcount)
+class Difference(NamedTuple):
+    needs_merge: bool
+    # The ids of the standby's versions that clients have since replaced or deleted on the primary.
+    superseded: frozenset[str] = frozenset()
 
 
-def journal(standby: Connection, primary: Connection) -> None:
-    """Repeatable. Raises `JournalUnusable` if the drives no longer have the standby's journal."""
+def compare(standby: Connection, primary: Connection, name: str, was_primary: bool) -> Difference:
+    """Which of the last changes on the standby of that host the primary lacks.
+
+    They precede all that only the primary has, so a later delete of the same key stands. So does
+    a later write if the standby `was_primary`, whose last commits were probably never answered.
+    """
+    if not (rows := standby.execute(_LATEST, [MOST_CHANGES]).fetchall()):
+        return Difference(False)
+    xids, ids, times = map(list, zip(*rows, strict=True))
+    theirs = {"xids": xids, "ids": ids, "times": times}
+    if not (
+        lacking := primary.execute(_LACKING, theirs | {"days": KEEP_DAYS, "name": name}).fetchall()
+    ):
+        return Difference(False)
+    changes = standby.execute(_OF_CLIENTS, list(map(list, zip(*lacking, strict=True)))).fetchall()
+    written = {
+        body["id"]: (bucket, key)
+        for kind, bucket, key, body in changes
+        if kind in _WRITES and body.get("is_null")
+    }
+    keys = {
+        "buckets": [one for one, _ in written.values()],
+        "keys": [one for _, one in written.values()],
+    }
+    later = primary.execute(_LAST_OWN_CHANGE, theirs | keys | {"oldest": xids[-1]})
+    settled = {(bucket, key) for bucket, key, kind in later if was_primary or kind == "delete"}
+    superseded = frozenset(version for version, key in written.items() if key in settled)
+    is_news = any(not _is_about(kind, body, superseded) for kind, _, _, body in changes)
+    return Difference(is_news or len(lacking) == MOST_CHANGES, superseded)
+
+
+def _is_about(kind: str, body: dict[str, Any], versions: Collection[str]) -> bool:
+    return kind in _OF_VERSIONS and body["id"] in versions
+
+
+def journal(
+    standby: Connection, primary: Connection, superseded: Collection[str], marks: int
+) -> None:
+    """Repeatable. Raises `JournalUnusable` if the drives no longer have the standby's journal.
+
+    One drive's mark holds collection. With two, the cluster refuses requests until it has merged.
+    """
     here = storage()
-    # It takes the marks of two drives to start the merge. But no node can register until the
-    # primary has a standby, which this host becomes only afterwards. One mark holds collection.
-    copies, marks = (files.ENOUGH, 2) if primary.execute(_HAS_STANDBY).rowcount else (1, 1)
     source = sources.Nodes(here.stores)
     baseline = Baseline(standby, source, lambda: None)
     for _ in chain(baseline.rows(), baseline.changes()):
         pass  # marks that no merge could follow would stop the store
     [(state,)] = standby.execute("SELECT journal_baseline()")
     lineage, number = UUID(state["lineage"]), state["number"]
-    last = max(Place(int(state["xid"]), state["id"]), _end_of_files(source, lineage, number))
+    last = read = max(Place(int(state["xid"]), state["id"]), _end_of_files(source, lineage, number))
     limits = {"most": MOST_CHANGES, "horizon": _NO_HORIZON}
-    while changes := standby.execute(queries.CHANGES, last._asdict() | limits).fetchall():
-        # A higher number could be above the primary's next snapshot, and would look like a gap.
-        header = JournalHeader(
-            kind="jrn", cluster=here.cluster, lineage=lineage, number=number, after=last
-        )
-        _write(here, header, changes, copies)
-        last = Place(*changes[-1][:2])
+    while changes := standby.execute(queries.CHANGES, read._asdict() | limits).fetchall():
+        read = Place(*changes[-1][:2])
+        if kept := [one for one in changes if _is_kept(json.loads(one[2]), superseded)]:
+            # A higher number could be above the primary's next snapshot, and would look like a gap.
+            header = JournalHeader(
+                kind="jrn", cluster=here.cluster, lineage=lineage, number=number, after=last
+            )
+            _write(here, header, kept, files.ENOUGH if marks > 1 else 1)
+            last = Place(*kept[-1][:2])
     [(history,)] = standby.execute("SELECT id FROM database_history WHERE is_current")
     known = primary.execute("SELECT position + 1 FROM database_history WHERE id = %s", [history])
     position = max([last.xid, *(row[0] for row in known)])
     mark = Mark(history=history, position=position, lineage=lineage, journaled=last.xid)
     run(marking.mark_ahead(config(), mark, marks))
+
+
+def _is_kept(entry: dict[str, Any], superseded: Collection[str]) -> bool:
+    return not _is_about(entry["kind"], entry["body"], superseded)
 
 
 def _end_of_files(source: sources.Nodes, lineage: UUID, first_number: int) -> Place:

@@ -119,19 +119,22 @@ async def mark_drives(settings: Config) -> None:
 async def mark_ahead(settings: Config, mark: Mark, enough: int) -> None:
     """Give the drives a mark that the database lacks. Raises `QuorumNotMet` if too few have it.
 
-    The mark of any other history that the database lacks stays.
+    With `enough` of 1, only one drive gets it. The mark of any other history that the database
+    lacks stays.
     """
     for _ in range(_MARKING_ROUNDS):
-        shown = 0
+        shown, unmarked = 0, []
         async with _answering_nodes(settings) as (lanes, heard):
             for node, line in ((node, line) for node, answer in heard for line in answer["drives"]):
                 if not line["uuid"] or line["state"] == "gone" or not _takes_marks(line):
                     continue
                 uuid, seen = UUID(line["uuid"]), line["mark"]
                 if not seen or (await lanes.fetch(MISC, _COVERS, (Jsonb(seen),)))[0][0]:
-                    await _send(node, uuid, line, _Verdict(mark, False, {uuid}, {}))
+                    unmarked.append((node, uuid, line))
                 elif seen["lineage"] == str(mark.lineage):
                     shown += 1
+            for node, uuid, line in unmarked if enough > 1 else unmarked[: 0 if shown else 1]:
+                await _send(node, uuid, line, _Verdict(mark, False, {uuid}, {}))
         if shown >= enough:
             return
     raise QuorumNotMet("Too few drives have taken the mark of the newer data.")

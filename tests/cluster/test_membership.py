@@ -270,5 +270,6 @@ def test_hosts_are_known_by_ipv6_addresses_and_names(cluster):
     cluster.client(first).create_bucket(Bucket="kept")
     write(cluster, second, "key")
     assert_holds(cluster, first, "key")
+    wait_for(lambda: len(first.view.roster.hosts) == 2, "the agent's next round", within_s=60)
     assert [host.address for host in first.view.roster.hosts] == ["::1", "localhost"]
     cluster.settled(2)

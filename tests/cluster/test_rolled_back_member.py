@@ -88,7 +88,7 @@ def is_held(host):
     return view and view.holds_patroni and len(view.with_quorum) == 2
 
 
-def lose_the_last_commit(cluster, *, is_recorded=False):
+def lose_the_last_commit(cluster, *, is_recorded=False, is_write=True):
     """Returns the stopped primary, the standby without the commit, and the one with it."""
     primary = cluster.settled()
     lagging, confirming = (host for host in cluster.hosts if host is not primary)
@@ -100,7 +100,10 @@ def lose_the_last_commit(cluster, *, is_recorded=False):
     if not is_recorded:
         send(signal.SIGSTOP, named(primary, "patroni_main"))
     take_snapshot(primary)
-    client.put_object(Bucket="photos", Key="acknowledged", Body=b"acknowledged")
+    if is_write:
+        client.put_object(Bucket="photos", Key="acknowledged", Body=b"acknowledged")
+    else:
+        primary.sql("CREATE TABLE unjournaled ()")
     if is_recorded:
         time.sleep(3)  # Patroni records the position in each of its rounds
     cut_power(cluster)
@@ -185,6 +188,18 @@ def test_its_standby_gives_its_changes_and_is_cloned_while_the_other_one_is_down
         within_s=200,
         tail=cluster.log_tail,
     )
+
+
+def test_a_standby_that_has_diverged_without_changes_never_streams_onto_its_pages(cluster):
+    primary, lagging, confirming = lose_the_last_commit(cluster, is_write=False)
+    lagging.start(wait=False)
+    primary.start()
+    lagging.wait_until_ready()
+
+    confirming.start(wait=False)
+
+    assert cluster.settled().view.roster.epoch == 0
+    assert "has no changes to merge" in (Home(confirming.home).logs / "agent.log").read_text()
 
 
 def test_a_primary_that_etcd_knows_to_have_gone_back_waits_for_that_standby(cluster):

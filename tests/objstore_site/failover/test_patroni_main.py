@@ -13,6 +13,7 @@ try:
     from patroni import global_config
     from patroni.dcs import Cluster, ClusterConfig, Failover, Member, Status, SyncState
 
+    from objstore_site.failover import patroni_main
     from objstore_site.failover.patroni_main import CatchUpResolver, RecheckingSyncHandler, VotingHa
 finally:
     os.umask(umask)
@@ -64,6 +65,35 @@ def cluster_with(monkeypatch, voters, request=None):
     cluster = Cluster("1", config, None, Status.empty(), members, request, sync, None, None)
     monkeypatch.setattr(global_config, "_GlobalConfig__config", config.data)
     return cluster
+
+
+@pytest.mark.parametrize(
+    ("awaited", "position", "waited_s", "is_promoted"),
+    [
+        pytest.param("a", 0, 59, False, id="it is starting"),
+        pytest.param("a", 101, 59, False, id="it is ahead"),
+        pytest.param("a", 101, 61, True, id="it does not take over"),
+        pytest.param("a", 100, 0, True, id="it has nothing more"),
+        pytest.param("", 101, 0, True, id="an ordinary failover"),
+    ],
+)
+def test_a_standby_yields_to_an_awaited_last_primary(
+    monkeypatch, awaited, position, waited_s, is_promoted
+):
+    monkeypatch.setattr(patroni_main.ha.Ha, "_is_healthiest_node", lambda *_: True)
+    standby = patroni_main.KeepingHa.__new__(patroni_main.KeepingHa)
+    standby.cluster = cluster_with(monkeypatch, "bc")
+    standby.cluster.config.data["postgresql"] = {
+        "parameters": {"objstore.absent_standbys": awaited}
+    }
+    standby.state_handler = Mock(last_operation=lambda: 100)
+    standby.fetch_nodes_statuses = lambda members: [Mock(wal_position=position)]
+
+    for now in (0, waited_s):
+        monkeypatch.setattr(patroni_main, "monotonic", lambda now=now: now)
+        answer = standby._is_healthiest_node([])
+
+    assert answer is is_promoted
 
 
 def test_a_failed_query_does_not_skip_the_catch_up(monkeypatch):

@@ -189,8 +189,9 @@ def test_restarted_voters_wait_for_the_last_primary(candidate, state, is_promote
     assert candidate(**state)._is_healthiest_node([]) is is_promoted
 
 
-def test_the_override_on_a_candidate_ends_that_wait(candidate, tmp_path):
-    guard = candidate(c="restarted")
+@pytest.mark.parametrize("has_streamed", [True, False])
+def test_the_override_on_a_candidate_ends_that_wait(candidate, tmp_path, has_streamed):
+    guard = candidate(c="restarted", has_streamed=has_streamed)
     guard.state_handler.is_running.return_value = True
     (tmp_path / "start_without_lost_member").touch()
 

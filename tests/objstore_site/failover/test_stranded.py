@@ -8,7 +8,7 @@ from msgspec.structs import replace
 from objstore_core.base.config import Config
 from objstore_site.failover import clones, guards, recloning, stranded
 from objstore_site.failover.database import DatabaseState
-from objstore_site.failover.reports import Report
+from objstore_site.failover.reports import Report, Standby
 from objstore_site.failover.roster import Profile
 from objstore_site.failover.site import Site
 from objstore_site.hosts import joining
@@ -38,7 +38,7 @@ class Member:
         self.own = Report(profile=site.profile, roster=roster, has_quorum=True, wal_lsn=9)
         self.primary = Report(profile=Profile(name="b", address="b"), roster=roster)
 
-    async def compare(self):
+    async def compare(self, marks):
         return self.outcomes.pop(0) if self.outcomes else "The drives do not answer."
 
     async def run(self, state, seconds, *others, is_awaited=False):
@@ -113,6 +113,25 @@ async def test_a_copy_is_compared_only_after_it_has_replayed_its_wal(member):
         await member.run(DatabaseState(received_lsn=lsn), 1, is_awaited=True)
 
     assert member.outcomes
+
+
+@pytest.mark.parametrize(
+    ("has_standby", "all_answer", "waited_s", "marks"),
+    [
+        pytest.param(True, True, 3, 2, id="every host answers"),
+        pytest.param(True, False, 3, 0, id="one may still start"),
+        pytest.param(True, False, 301, 1, id="it stays away"),
+        pytest.param(False, True, 3, 1, id="commits wait for this standby"),
+    ],
+)
+def test_the_store_is_stopped_only_for_a_merge_that_can_run(
+    member, has_standby, all_answer, waited_s, marks
+):
+    standby = Standby(name="c", is_streaming=True, is_synchronous=True, lag_bytes=0, lag_s=0)
+    primary = replace(member.primary, standbys=(standby,) * has_standby)
+    reports = {member.site.name: member.own} if all_answer else {}
+
+    assert stranded._marks(primary, reports, waited_s) == marks
 
 
 async def test_a_kept_copy_that_is_promoted_does_not_pass_its_mark_to_clones(member):

@@ -35,11 +35,15 @@ def compare(source, function, *arguments, absent=""):
         return function(standby, primary, *arguments)
 
 
+def needs_merge(source, *, was_primary=False, absent=""):
+    return compare(source, stranded_changes.compare, "c", was_primary, absent=absent).needs_merge
+
+
 @pytest.mark.parametrize("is_partly_journaled", [False, True])
 def test_its_writes_and_revocations_are_merged(source, copy, marks, is_partly_journaled):
     bucket = source.bucket("")
     copy.fork()
-    assert not compare(source, stranded_changes.are_missing, "c")
+    assert not needs_merge(source)
     source.do(bucket, "put", "first", b"a")
     if is_partly_journaled:  # in a file that the standby has no record of
         [state] = statements.rows("SELECT number, xid::text, id FROM journal_state")
@@ -49,11 +53,11 @@ def test_its_writes_and_revocations_are_merged(source, copy, marks, is_partly_jo
         )
     source.do(bucket, "put", "last", b"abc")
     credentials.disable(bucket.access_key)
-    assert compare(source, stranded_changes.are_missing, "c")
+    assert needs_merge(source)
 
-    compare(source, stranded_changes.journal)
+    compare(source, stranded_changes.journal, (), 2)
     written = files(source.storage)
-    compare(source, stranded_changes.journal)
+    compare(source, stranded_changes.journal, (), 2)
 
     assert files(source.storage) == written
     assert marks[0] == marks[1]
@@ -71,14 +75,50 @@ def test_its_writes_and_revocations_are_merged(source, copy, marks, is_partly_jo
     assert copy.column("SELECT enabled FROM access_key WHERE id = %s", bucket.access_key) == [False]
 
 
+@pytest.mark.parametrize("was_primary", [True, False])
+def test_what_clients_did_later_stands(source, copy, marks, was_primary):
+    bucket = source.bucket("")
+    for key in ("deleted", "rewritten", "untouched"):
+        source.do(bucket, "put", key, b"a")
+    copy.fork()
+    for key in ("untouched", "deleted", "rewritten"):
+        source.do(bucket, "put", key, b"ab")
+    with copy.in_copy(bucket) as here:
+        source.do(here, "delete", "deleted")
+        source.do(here, "put", "rewritten", b"abc")
+
+    difference = compare(source, stranded_changes.compare, "c", was_primary)
+    compare(source, stranded_changes.journal, difference.superseded, 2)
+
+    directories = open_all(list(spill(source.storage, source.below / "drives").values()))[0]
+    with psycopg.connect(source.target, autocommit=True) as connection:
+        procedure.run(connection, directories, procedure.Plan(cause=procedure.AUTOMATIC))
+    kept = [] if was_primary else [("rewritten.recovered", 2)]
+    found = [(key.partition("-")[0], size) for key, size in copy.versions()]
+    assert found == [("rewritten", 3), *kept, ("untouched", 2)]
+    assert len(copy.sql("SELECT 1 FROM bucket_document WHERE kind = 'conflict'")) == len(kept)
+
+
+def test_a_write_that_the_client_has_repeated_needs_no_merge(source, copy):
+    bucket = source.bucket("")
+    copy.fork()
+    source.do(bucket, "put", "key", b"a")
+    assert needs_merge(source, was_primary=True)
+
+    with copy.in_copy(bucket) as here:
+        source.do(here, "put", "key", b"a")
+
+    assert not needs_merge(source, was_primary=True)
+
+
 def test_changes_that_the_primary_may_have_dropped_count_only_if_it_has_held_them(source, copy):
     source.bucket("")
     copy.fork()
     statements.changed("UPDATE change SET at = at - interval '4 days'")
     copy.sql("DELETE FROM change")
 
-    assert not compare(source, stranded_changes.are_missing, "c", absent="b")
-    assert compare(source, stranded_changes.are_missing, "c", absent="b,c")
+    assert not needs_merge(source, absent="b")
+    assert needs_merge(source, absent="b,c")
 
 
 def test_an_absent_standby_holds_collection(source):
@@ -100,6 +140,6 @@ def test_no_drive_is_marked_for_a_journal_that_is_gone(source, copy, marks):
     before = files(source.storage)
 
     with pytest.raises(JournalUnusable):
-        compare(source, stranded_changes.journal)
+        compare(source, stranded_changes.journal, (), 2)
 
     assert (files(source.storage), marks) == (before, [])
