@@ -23,6 +23,7 @@ from storage_nodes.journal.checking.findings import JournalUnreachable, JournalU
 
 _FOUND = "This standby has changes that the primary lacks, so its data directory is kept."
 _REPLAYED = "SELECT (pg_last_wal_replay_lsn() - '0/0')::bigint"
+_FLUSHED = "SELECT (pg_current_wal_flush_lsn() - '0/0')::bigint"
 # The same bytes of a segment in each timeline that has it, the latest first.
 _WAL_BYTES = """
 SELECT pg_read_binary_file('pg_wal/' || name, %s, %s, true) FROM pg_ls_waldir()
@@ -33,7 +34,9 @@ _PAGE_BYTES = 8192
 
 def _has_other_wal(standby: Connection, primary: Connection) -> bool:
     """Timelines do not show it if the primary has lost WAL, and written over its positions."""
-    [(end,)] = standby.execute(_REPLAYED)
+    [(end,)], [(flushed,)] = standby.execute(_REPLAYED), primary.execute(_FLUSHED)
+    if end > flushed:
+        return True
     start = (end - 1) // _PAGE_BYTES * _PAGE_BYTES
     high, low = divmod(start, 1 << 32)
     segment, offset = divmod(low, wal.SEGMENT_BYTES)

@@ -44,7 +44,7 @@ SELECT kind, bucket_id::text, key, body FROM change c
 _LAST_OWN_CHANGE = f"""
 SELECT DISTINCT ON (bucket_id, key) bucket_id::text, key, kind FROM change c
   JOIN unnest(%(buckets)s::uuid[], %(keys)s::text[]) k (bucket_id, key) USING (bucket_id, key)
- WHERE c.xid >= %(oldest)s::xid8 AND kind IN ('put', 'complete', 'marker', 'delete')
+ WHERE (c.xid, c.id) > (%(xid)s::xid8, %(id)s) AND kind IN ('put', 'complete', 'marker', 'delete')
    AND (body -> 'is_null')::boolean
    AND NOT EXISTS (SELECT FROM {_THEIRS} WHERE (c.xid, c.id, c.at) = (t.xid::xid8, t.id, t.at))
  ORDER BY bucket_id, key, seq DESC
@@ -76,20 +76,23 @@ def compare(standby: Connection, primary: Connection, name: str, was_primary: bo
     ):
         return Difference(False)
     changes = standby.execute(_OF_CLIENTS, list(map(list, zip(*lacking, strict=True)))).fetchall()
-    written = {
-        body["id"]: (bucket, key)
-        for kind, bucket, key, body in changes
-        if kind in _WRITES and body.get("is_null")
-    }
-    keys = {
-        "buckets": [one for one, _ in written.values()],
-        "keys": [one for _, one in written.values()],
-    }
-    later = primary.execute(_LAST_OWN_CHANGE, theirs | keys | {"oldest": xids[-1]})
-    settled = {(bucket, key) for bucket, key, kind in later if was_primary or kind == "delete"}
-    superseded = frozenset(version for version, key in written.items() if key in settled)
-    is_news = any(not _is_about(kind, body, superseded) for kind, _, _, body in changes)
-    return Difference(is_news or len(lacking) == MOST_CHANGES, superseded)
+    unversioned = [one for one in changes if one[0] in _OF_VERSIONS and one[3].get("is_null")]
+    keys = {"buckets": [one[1] for one in unversioned], "keys": [one[2] for one in unversioned]}
+    oldest = {"xid": xids[-1], "id": ids[-1]}
+    found = primary.execute(_LAST_OWN_CHANGE, theirs | keys | oldest)
+    later = {(bucket, key): kind for bucket, key, kind in found}
+    superseded = frozenset(
+        body["id"]
+        for kind, bucket, key, body in unversioned
+        if kind in _WRITES
+        and (last := later.get((bucket, key)))
+        and (was_primary or last == "delete")
+    )
+    repeated = [one for one in unversioned if one[0] == "delete" and one[1:3] in later]
+    obsolete = len(repeated) + sum(
+        _is_about(kind, body, superseded) and kind != "delete" for kind, _, _, body in changes
+    )
+    return Difference(obsolete < len(changes) or len(lacking) == MOST_CHANGES, superseded)
 
 
 def _is_about(kind: str, body: dict[str, Any], versions: Collection[str]) -> bool:

@@ -99,16 +99,32 @@ def test_what_clients_did_later_stands(source, copy, marks, was_primary):
     assert len(copy.sql("SELECT 1 FROM bucket_document WHERE kind = 'conflict'")) == len(kept)
 
 
-def test_a_write_that_the_client_has_repeated_needs_no_merge(source, copy):
+@pytest.mark.parametrize("request_", [("put", "key", b"ab"), ("delete", "key")])
+def test_a_request_that_the_client_has_repeated_needs_no_merge(source, copy, request_):
     bucket = source.bucket("")
-    copy.fork()
     source.do(bucket, "put", "key", b"a")
+    copy.fork()
+    source.do(bucket, *request_)
     assert needs_merge(source, was_primary=True)
 
     with copy.in_copy(bucket) as here:
-        source.do(here, "put", "key", b"a")
+        source.do(here, *request_)
 
     assert not needs_merge(source, was_primary=True)
+
+
+def test_a_shared_change_beyond_the_compared_ones_supersedes_nothing(source, copy, monkeypatch):
+    bucket = source.bucket("")
+    for key in ("key", "other"):
+        source.do(bucket, "put", key, b"a")
+    statements.changed("UPDATE change SET xid = (SELECT max(xid) FROM change) WHERE kind = 'put'")
+    [(first,)] = statements.rows("SELECT xid::text FROM change WHERE key = 'other'")
+    copy.fork()
+    source.do(bucket, "put", "key", b"ab")
+    [(later,)] = statements.rows("SELECT count(*) FROM change WHERE xid > %s::xid8", first)
+    monkeypatch.setattr(stranded_changes, "MOST_CHANGES", later + 1)
+
+    assert not compare(source, stranded_changes.compare, "c", True).superseded
 
 
 def test_changes_that_the_primary_may_have_dropped_count_only_if_it_has_held_them(source, copy):
