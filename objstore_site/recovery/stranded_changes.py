@@ -40,12 +40,12 @@ SELECT kind, bucket_id::text, key, body FROM change c
  WHERE kind NOT IN ('segment', 'move')
    AND coalesce(body ->> 'table', '') NOT IN ('daily_traffic', 'clock_state', 'event_checkpoint')
 """
-# Of these keys, those whose null version the primary has changed by itself, and how it did last.
+# The last change that a client made to the null version of each key, on the primary alone.
 _LAST_OWN_CHANGE = f"""
 SELECT DISTINCT ON (bucket_id, key) bucket_id::text, key, kind FROM change c
   JOIN unnest(%(buckets)s::uuid[], %(keys)s::text[]) k (bucket_id, key) USING (bucket_id, key)
  WHERE (c.xid, c.id) > (%(xid)s::xid8, %(id)s) AND kind IN ('put', 'complete', 'marker', 'delete')
-   AND (body -> 'is_null')::boolean
+   AND (body -> 'is_null')::boolean AND context ->> 0 IS DISTINCT FROM 'lifecycle'
    AND NOT EXISTS (SELECT FROM {_THEIRS} WHERE (c.xid, c.id, c.at) = (t.xid::xid8, t.id, t.at))
  ORDER BY bucket_id, key, seq DESC
 """

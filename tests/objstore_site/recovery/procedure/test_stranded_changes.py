@@ -113,6 +113,19 @@ def test_a_request_that_the_client_has_repeated_needs_no_merge(source, copy, req
     assert not needs_merge(source, was_primary=True)
 
 
+def test_the_expiry_of_an_older_object_supersedes_nothing(source, copy):
+    bucket = source.bucket("")
+    source.do(bucket, "put", "key", b"a")
+    copy.fork()
+    source.do(bucket, "put", "key", b"ab")
+    with copy.in_copy(bucket) as here:
+        source.do(here, "delete", "key")
+
+    copy.sql("""UPDATE change SET context = '["lifecycle"]' WHERE kind = 'delete'""")
+
+    assert needs_merge(source)
+
+
 def test_a_shared_change_beyond_the_compared_ones_supersedes_nothing(source, copy, monkeypatch):
     bucket = source.bucket("")
     for key in ("key", "other"):
