@@ -178,6 +178,7 @@ def test_its_standby_gives_its_changes_and_is_cloned_while_the_other_one_is_down
     wait_for(is_kept, "its clone", within_s=200, tail=cluster.log_tail)
     assert primary.sql("SELECT may_collect()") == [(False,)]
     lagging.start()
+    confirming.wait_until_ready()  # a host that is starting would miss the pause, and take over
     primary = cluster.settled()
     collection = primary.manage_json("cluster", "status")["collection"]
     assert "objstore reconcile" in collection["reason"]

@@ -46,6 +46,9 @@ def losing_the_lease_service_stops_nothing(east, west, north):
         link.is_cut = False
     for cell in (east, west, north):
         cell.wait(lambda cell=cell: "lease service" not in cell.problems(), "the lease service")
+    # After a long gap, a cell takes over only from one that it has since seen renewing its lease.
+    seen = "SELECT FROM namespace_state WHERE lease_report #> '{sightings,cells}' ? 'west'"
+    east.wait(lambda: east.sql(seen), "a renewal")
 
 
 def only_a_complete_standby_takes_over(east, west, north):
