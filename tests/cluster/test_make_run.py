@@ -11,6 +11,7 @@ import subprocess
 import sys
 import tempfile
 from collections.abc import Iterator
+from contextlib import suppress
 from pathlib import Path
 
 import pytest
@@ -87,7 +88,8 @@ def test_a_killed_process_is_started_again(store: LocalStore, role: str) -> None
     killed = _pids(store, role)
 
     for pid in killed:
-        os.kill(pid, signal.SIGKILL)
+        with suppress(ProcessLookupError):  # PostgreSQL's processes exit once one is killed
+            os.kill(pid, signal.SIGKILL)
 
     def is_back() -> bool:
         new = set(_pids(store, role)) - set(killed)
