@@ -88,6 +88,13 @@ def end_of_files(data: Path, major: int | None) -> tuple[int, int] | None:
     return None
 
 
+def standby_limits(data: Path) -> dict[str, str]:
+    """The settings in the control file, which a standby on this directory must at least have."""
+    binaries = programs.postgresql(int((data / "PG_VERSION").read_text()))
+    found = re.findall(r"(max_\w+) setting: *(\d+)", _output(binaries / "pg_controldata", data))
+    return {name.replace("xact", "transaction"): value for name, value in found}
+
+
 def _controlled_position(binaries: Path, data: Path) -> tuple[int, int]:
     """Raises `ValueError` for a damaged file, whose values pg_controldata prints all the same."""
     # A read may overlap the server's write.

@@ -24,7 +24,7 @@ from objstore_core.base.version import VERSION
 from objstore_site.embedded import startup_progress
 from objstore_site.embedded.servers import max_connections
 from objstore_site.failover import (
-    absent_standbys,
+    awaited_members,
     certificates,
     damage_mark,
     etcd,
@@ -57,6 +57,7 @@ from objstore_site.failover.relay import RedisRelay
 from objstore_site.failover.reports import Report, View, health_of, view_file
 from objstore_site.failover.roster import Host, Profile, Roster
 from objstore_site.failover.site import Site, replace_quickly
+from objstore_site.failover.start_guard import StartGuard
 from objstore_site.failover.stranded import StrandedStandby
 from objstore_site.failover.stuck_clients import StuckClients
 from objstore_site.failover.watchdog_link import WatchdogLink
@@ -91,8 +92,7 @@ class Agent:
         self._prober, self._witness = Prober(profile.name, session), Witness(site)
         self._recovery: startup_progress.Progress | None = None
         self._state = DatabaseState()
-        # A copy can go back in time only while its host is stopped.
-        self._has_database_run = False
+        self._start_guard = StartGuard(site, self._etcd)
         self.positions = PositionTracker(site)
         # What etcd held at the last look; None without a quorum.
         self._keys: dict[str, Entry] | None = None
@@ -129,6 +129,9 @@ class Agent:
         mark, name = damage_mark.read(self.site, self.roster.epoch), self.profile.name
         if mark and mark.is_deposed and self.host.is_member:
             health.faults[name] = f"The standby on {name} is damaged, and will be cloned again."
+        standbys = state.standbys
+        if standbys and self._keys is not None:
+            standbys = succession.as_recorded(standbys, self._keys, self.roster)
         return Report(
             profile=self.profile,
             roster=self.roster,
@@ -139,7 +142,7 @@ class Agent:
             has_etcd_data=(self.site.etcd_data(self.roster) / "member").is_dir(),
             is_paused=self.site.paused_file.exists(),
             is_failover_paused=self._is_failover_paused,
-            standbys=state.standbys,
+            standbys=standbys,
             oldest_wal_lsn=state.oldest_wal_lsn,
             hears=tuple(self.peers.fresh()) if self.host.is_member else (),
             dead_leader=self._dead_leader,
@@ -159,6 +162,7 @@ class Agent:
             verified_at=self._damage.verified_at,
             is_cloning=self._recloner.is_cloning,
             awaits_comparison=self._stranded.awaits_comparison,
+            can_compare=True,
             can_write=self._write_test.can_write,
             is_steady=self._write_test.is_steady,
             password=rotation.progress(self.site.membership.cluster_password, self.site.rotation),
@@ -295,7 +299,7 @@ class Agent:
         if is_member and self.roster.is_ha:
             self._has_been_member.set()
         self._state = await self._database.state() if is_member else DatabaseState()
-        self._has_database_run = self._has_database_run or bool(self._state.received_lsn)
+        self._start_guard.observe(self._state)
         await self.positions.update_soon(self._state, self.roster.epoch)
         is_starting = is_member and not self._state.received_lsn
         self._recovery = startup_progress.observe(self.site.home.database) if is_starting else None
@@ -313,6 +317,8 @@ class Agent:
 
     async def _act(self, primary: Report | None) -> None:
         await self._stuck_clients.check(primary.profile if primary else None)
+        if self.roster.is_ha and primary is not None:
+            self._stranded.mark_drives(primary, self._reports())
         if self.roster.is_ha and self.host.is_member:
             if self._dead_leader and self._keys and etcd.LEADER in self._keys:
                 leader = self._keys[etcd.LEADER]
@@ -320,8 +326,7 @@ class Agent:
             await succession.restore_voters(
                 self._etcd, self._keys or {}, self.roster, self._reports()
             )
-            if silent := self._unrecorded_standbys():
-                await absent_standbys.record(self._etcd, self._keys or {}, silent)
+            await self._start_guard.record_awaited(self._keys or {}, self._reports())
             await self._check_stranded(primary)
             await self._recloner.check(self._observation(primary))
         async with self._changing:
@@ -336,7 +341,7 @@ class Agent:
                 await succession.vouch(
                     self._etcd, self._keys or {}, self.site, self.roster, self._state.standbys
                 )
-                await absent_standbys.release(
+                await awaited_members.release(
                     self._etcd, self._keys or {}, self.report(), self._reports()
                 )
                 await self._coordinate(keeps_anchor=keeps_anchor)
@@ -344,28 +349,14 @@ class Agent:
 
     async def _check_stranded(self, primary: Report | None) -> None:
         name, keys, stranded = self.site.name, self._keys or {}, self._stranded
-        is_awaited = name in absent_standbys.recorded(keys)
+        is_awaited = name in awaited_members.recorded(keys)
         stranded.poll(self._state, self.report(), primary, self._reports(), is_awaited=is_awaited)
         try:
             await stranded.record(self._state)
         except OSError as error:
             self._log_failure(error)
         if stranded.is_cleared:
-            await absent_standbys.drop(self._etcd, keys, {name})
-
-    def _unrecorded_standbys(self) -> set[str]:
-        if self._has_database_run:
-            return set()
-        return absent_standbys.unrecorded(self.site.name, self._keys or {}, self._reports())
-
-    def _holds_patroni(self, reports: dict[str, Report]) -> bool:
-        name, keys, data = self.site.name, self._keys or {}, self.site.home.database
-        is_standby = (data / "standby.signal").exists()
-        if succession.would_lose_commits(name, keys, reports, is_standby=is_standby):
-            return True
-        if not self._has_database_run and succession.lacks_recorded_wal(name, keys, reports, data):
-            return True
-        return bool(self._unrecorded_standbys())
+            await awaited_members.drop(self._etcd, keys, {name})
 
     def _observation(self, primary: Report | None) -> Observation:
         is_silent = not self._state.received_lsn
@@ -376,7 +367,7 @@ class Agent:
             primary=primary,
             reports=self._reports(),
             turn=(self._keys or {}).get(etcd.CLONING),
-            is_awaited=self.site.name in absent_standbys.recorded(self._keys or {}),
+            is_awaited=self.site.name in awaited_members.recorded(self._keys or {}),
             work=(self._recovery, startup_progress.copying_work(data)) if is_silent else None,
         )
 
@@ -512,7 +503,7 @@ class Agent:
             repair_advice=primary.repair_advice if primary else "",
             wants_rebuild=repair is not None and repair.action is Action.REBUILD,
             lists_only_itself=cluster.listed_hosts == cluster.listed_as != "",
-            holds_patroni=self._holds_patroni(reports),
+            holds_patroni=self._start_guard.holds_patroni(self._keys or {}, reports),
         )
         replace_quickly(view_file(site.config.home), msgspec.json.encode(view))
         if primary is not None:

@@ -78,7 +78,7 @@ def finish_swap(site: Site) -> None:
 def keep_after_swap(site: Site) -> None:
     """The present data directory is not deleted when a clone has replaced it."""
     data = site.home.database
-    replace_durably(data / _KEEP, "", like=(data / "PG_VERSION").stat())
+    replace_durably(data / _KEEP, "", like=data.stat())
 
 
 def unmark(site: Site) -> None:

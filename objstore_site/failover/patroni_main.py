@@ -10,16 +10,19 @@ from __future__ import annotations
 
 import logging
 import os
+import shutil
 import sys
 from collections.abc import Collection, Iterator
 from time import monotonic
+from typing import Any
 
 import patroni.postgresql  # before `ha`, whose imports are otherwise circular
 from patroni import global_config, ha
 from patroni.__main__ import main
 from patroni.collections import CaseInsensitiveSet
-from patroni.dcs import Cluster, Leader, Member
+from patroni.dcs import Cluster, Leader, Member, slot_name_from_member_name
 from patroni.postgresql.rewind import Rewind
+from patroni.postgresql.slots import SlotsHandler
 from patroni.postgresql.sync import SyncHandler
 from patroni.quorum import QuorumStateResolver, Transition
 
@@ -78,7 +81,7 @@ class KeepingRewind(Rewind):
     @property
     def enabled(self) -> bool:
         mark = self._postgresql.config.get("no_rewind_if_exists")
-        is_kept = (mark and os.path.exists(mark)) or _is_awaited(self._postgresql.name)
+        is_kept = (mark and os.path.exists(mark)) or self._postgresql.name in _awaited()
         return super().enabled and not is_kept
 
 
@@ -101,7 +104,7 @@ class KeepingHa(ha.Ha):
         """If that takes over again, its last commits need no merge."""
         sync = self.cluster.sync
         last = [one for one in self.cluster.members if one.name == sync.leader and one.api_url]
-        if not last or last[0].name == self.state_handler.name or not _is_awaited(last[0].name):
+        if not last or last[0].name == self.state_handler.name or last[0].name not in _awaited():
             return False
         if self._yielding is None or self._yielding[0] != sync.version:
             self._yielding = sync.version, monotonic()
@@ -111,15 +114,33 @@ class KeepingHa(ha.Ha):
 
     def _get_node_to_follow(self, cluster: Cluster) -> Leader | Member | None:
         """A stream starts at the beginning of a segment, so it would overwrite the diverged WAL."""
-        if _is_awaited(self.state_handler.name):
+        if self.state_handler.name in _awaited():
             return None
         return super()._get_node_to_follow(cluster)
 
 
-def _is_awaited(name: str) -> bool:
-    """See `absent_standbys.py`. Unlike the server's settings, these are as recent as the leader."""
+class KeepingPostgresql(patroni.postgresql.Postgresql):
+    """A standby that has not yet learned that it is awaited cannot stream without its slot."""
+
+    def start(self, *arguments: Any, **options: Any) -> bool | None:
+        if not self.is_running():
+            for slot in map(slot_name_from_member_name, _awaited()):
+                shutil.rmtree(os.path.join(self.data_dir, "pg_replslot", slot), ignore_errors=True)
+        return super().start(*arguments, **options)
+
+
+class KeepingSlotsHandler(SlotsHandler):
+    def _drop_incorrect_slots(self, cluster: Cluster, slots: dict[str, Any]) -> None:
+        """Patroni then creates what remains in `slots`."""
+        for slot in map(slot_name_from_member_name, _awaited()):
+            slots.pop(slot, None)
+        super()._drop_incorrect_slots(cluster, slots)
+
+
+def _awaited() -> set[str]:
+    """See `awaited_members.py`. Unlike the server's settings, these are as recent as the leader."""
     parameters = (global_config.get("postgresql") or {}).get("parameters") or {}
-    return name in parameters.get("objstore.absent_standbys", "").split(",")
+    return set(filter(None, parameters.get("objstore.awaited_members", "").split(",")))
 
 
 class VotingHa(ha.Ha):
@@ -169,6 +190,9 @@ if __name__ in ("__main__", "__mp_main__"):
         vars(ha).update(Ha=type("GuardedHa", (RollbackGuard, VotingHa), {}))
     else:
         vars(ha).update(Ha=type("GuardedHa", (KeepingHa, VotingHa), {}), Rewind=KeepingRewind)
+        vars(patroni.postgresql).update(
+            Postgresql=KeepingPostgresql, SlotsHandler=KeepingSlotsHandler
+        )
 if __name__ == "__main__":
     del sys.argv[0]
     main()

@@ -10,13 +10,14 @@ from dataclasses import dataclass
 from time import monotonic
 
 from objstore_site.embedded.postgres import EmbeddedPostgres
-from objstore_site.failover import clones, damage_plan
+from objstore_site.failover import clones, damage_plan, pending_mark
 from objstore_site.failover.base_backup import CloneError, Source
 from objstore_site.failover.database import DatabaseState
 from objstore_site.failover.etcd import CLONING, Entry, Etcd
 from objstore_site.failover.guards import Condition
 from objstore_site.failover.reports import Report
 from objstore_site.failover.site import Site
+from objstore_site.home import database_path
 
 log = logging.getLogger("objstore_site.ha.guards")
 
@@ -162,12 +163,8 @@ class Recloner:
 
     async def _copy(self, now: Observation, primary: Report) -> None:
         site, own = self._site, now.own
-        if now.is_awaited and not clones.is_kept(site):
-            with suppress(FileNotFoundError):
-                await asyncio.to_thread(clones.keep_after_swap, site)
-                log.warning(
-                    "This copy is kept: it is damaged, so its last commits cannot be merged"
-                )
+        if now.is_awaited:
+            await asyncio.to_thread(_keep_uncompared, site)
         # The runner stops a damaged standby, which would confirm commits that the clone lacks.
         server = EmbeddedPostgres(site.home.database, site.postgres_sockets)
         deadline = monotonic() + _STOPPED_WITHIN_S
@@ -215,6 +212,16 @@ class Recloner:
 
     def _has_turn(self, now: Observation) -> bool:
         return now.turn is not None and now.turn.value.decode() == self._site.name
+
+
+def _keep_uncompared(site: Site) -> None:
+    data = site.home.database
+    if database_path.has_files(data) and not (
+        clones.is_kept(site) or clones.replaced(site).exists()
+    ):
+        pending_mark.write(site, pending_mark.unmergeable())
+        clones.keep_after_swap(site)
+        log.warning("This copy cannot be compared with the primary. %s", pending_mark.ADVICE)
 
 
 def _is_caught_up(now: Observation) -> bool:

@@ -87,6 +87,8 @@ class Report(msgspec.Struct, frozen=True, kw_only=True):
     is_cloning: bool = False
     # Whether its standby does not stream, and may have commits that the primary lacks.
     awaits_comparison: bool = False
+    # False from a release that does not compare its copy with the primary.
+    can_compare: bool = False
     # The password that this host's servers run with. None from a release that cannot rotate it.
     password: Progress | None = None
     # What a check has found in this host's copy of the database.

@@ -34,6 +34,7 @@ from objstore_site.failover import (
     rotation,
     strictness,
 )
+from objstore_site.failover.former_copy import FormerCopy
 from objstore_site.failover.merge_trigger import MergeTrigger
 from objstore_site.failover.program import Program
 from objstore_site.failover.reports import View, read_view, view_file
@@ -73,6 +74,7 @@ class ClusterServers:
         self._needs_reload = False
         self._patroni_voters: set[str] = set()
         self._announced: Servers | None = None
+        self._former: FormerCopy | None = None
         self._ask_again_at, self._was_unheard = monotonic() + _ASK_AGAIN_S, False
 
     @classmethod
@@ -102,6 +104,7 @@ class ClusterServers:
         site.paused_file.unlink(missing_ok=True)
         replace_quickly(site.hosts_file, site.database_hosts(self._roster).encode())
         site.store_roster(self._roster)
+        self._former = FormerCopy(site, self._roster, self._python())
         self._launch_agent()
 
     def _launch_agent(self) -> None:
@@ -110,6 +113,8 @@ class ClusterServers:
 
     def pause(self) -> list[Child]:
         """Say that the store is stopped. Returns what offers the drives to a rebuild."""
+        if self._former is not None:
+            self._former.note_pause()
         self.site.paused_file.touch()
         if self._roster.recovering == self.site.name:
             return []
@@ -154,6 +159,11 @@ class ClusterServers:
 
     def stop(self) -> None:
         """Patroni first, which hands the primary's role over while etcd still has this vote."""
+        if self._former is not None:
+            self._former.stop()
+        if self._roster.recovering and "patroni" in self._children:
+            # It would release the lease to a standby that has not paused yet.
+            self._children.pop("patroni").finish(within_s=0)
         self._stop_database()
         self._stop_redis()
         if self._plain is not None:
@@ -195,14 +205,16 @@ class ClusterServers:
         view = read_view(self.site.config.home)
         if view is None or self._announced is None:
             return self._failure() or "the agent to start"
+        if view.roster.epoch != self._began_in[0]:
+            raise RestartNeeded
         if self.site.config.cluster.listed_as and self._is_shut_out(view):
             raise RestartNeeded  # its password may be outdated, which a start finds out
         url = self.site.database_url(view.roster, view.primary)
         with suppress(psycopg.OperationalError):
             # Hosts of an earlier release have no agent to say that they run the primary.
             if view.primary or not view.roster.is_ha:
-                psycopg.connect(url).close()
-                return ""
+                with psycopg.connect(url) as primary:
+                    return self._former.waiting_for(primary) if self._former else ""
         if view.primary and self.site.rotation and not self._failure():
             return (
                 "the database, whose password is being rotated. If that was interrupted, run"
@@ -281,7 +293,7 @@ class ClusterServers:
         roster, host = view.roster, self.site.own_entry(view.roster)
         if not roster.is_ha:
             return self._follow_without_ha() if host.is_member else []
-        if not host.is_member:
+        if not host.is_member or (self._former and self._former.exists):
             self._stop_database()
             self._stop_redis()
             self._stop_etcd()

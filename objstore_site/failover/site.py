@@ -68,6 +68,11 @@ class Site:
         return self.directory / "was-standby"
 
     @property
+    def awaited_file(self) -> Path:
+        """Exists while this host's copy must be compared with the primary, even in a new epoch."""
+        return self.directory / "awaits-comparison"
+
+    @property
     def postgres_sockets(self) -> Path:
         return self.home.sockets() / "postgresql"
 

@@ -4,7 +4,7 @@ A standby gets only WAL that its primary has flushed. If it has commits that the
 lacks, these were probably acknowledged, unlike the last ones of a former primary. So Patroni never
 rewinds it, and it is cloned only after `recovery/stranded_changes.py` has run.
 
-A member is awaited if `absent_standbys.py` has recorded it. It is then always compared, even a
+A member is awaited if `awaited_members.py` has recorded it. It is then always compared, even a
 former primary, and Patroni lets it stream only afterwards.
 """
 
@@ -14,11 +14,12 @@ import asyncio
 import logging
 from collections.abc import Mapping
 from contextlib import suppress
+from enum import StrEnum
 from time import monotonic
 
 from objstore_core.base.io.files import replace_durably, sync_directory
 from objstore_core.base.isolation import python_command
-from objstore_site.failover import clones
+from objstore_site.failover import clones, pending_mark
 from objstore_site.failover.database import DatabaseState
 from objstore_site.failover.guards import Condition
 from objstore_site.failover.reports import Report
@@ -26,15 +27,23 @@ from objstore_site.failover.site import Site
 
 log = logging.getLogger("objstore_site.ha.guards")
 
+CHECK = "objstore_site.failover.stranded_check"
+
 # Longer than a standby needs to find a new primary.
 _STRANDED_AFTER_S = 8.0
 # An awaited one does not look for it, and only has to finish its own WAL.
 _REPLAYED_AFTER_S = 2.0
 _RETRY_AFTER_S, _COMPARISON_S = 10.0, 1800.0
-# How long its changes wait for a silent host, without which the cluster does not merge by itself.
-_HOSTS_WITHIN_S = 300.0
 # How long a copy that does not answer is expected to start.
 _STARTS_WITHIN_S = 60.0
+
+
+class Step(StrEnum):
+    """The argument of `stranded_check.py`."""
+
+    STANDBY = "standby"
+    FORMER_COPY = "former-copy"
+    MARK = "mark"
 
 
 class StrandedStandby:
@@ -53,10 +62,18 @@ class StrandedStandby:
         self._comparing = (0, 0)
         self._not_before = 0.0
         self._replayed_lsn = 0
+        # Whether the copy is awaited and has not been compared; None while that is unknown.
+        self._is_unresolved: bool | None = None
+        self._marking: asyncio.Task[str] | None = None
+        self._mark_at = 0.0
 
     async def record(self, state: DatabaseState) -> None:
         """Keep the files up to date."""
-        file = self._site.standby_file
+        file, awaited = self._site.standby_file, self._site.awaited_file
+        if self._is_unresolved and not awaited.exists():
+            await asyncio.to_thread(replace_durably, awaited, "")
+        elif self._is_unresolved is False and state.received_lsn:
+            awaited.unlink(missing_ok=True)
         if state.is_streaming and not file.exists():
             await asyncio.to_thread(replace_durably, file, "")
         elif state.is_primary:
@@ -85,7 +102,8 @@ class StrandedStandby:
         subject = (own.wal_lsn, primary.wal_timeline if primary else 0)
         self.awaits_comparison = is_suspect and not is_lost and subject != self._compared
         is_compared = is_awaited and is_suspect and subject == self._compared
-        self.is_cleared = is_compared and not clones.is_kept(self._site)
+        self._is_unresolved = (is_awaited and not is_compared) if own.has_quorum else None
+        self.is_cleared = is_compared and not self._must_stay_awaited(primary)
         if not self.awaits_comparison:
             self.failure = ""
         has_replayed = 0 < state.received_lsn == self._replayed_lsn
@@ -96,16 +114,30 @@ class StrandedStandby:
         if primary is None or waited_s <= wait_s or self._task is not None:
             return
         if monotonic() >= self._not_before and not _is_behind_another(own, reports):
-            marks = _marks(primary, reports, waited_s)
-            self._comparing, self._task = subject, asyncio.create_task(self._compare(marks))
+            self._comparing, self._task = subject, asyncio.create_task(self._run(Step.STANDBY))
 
-    async def _compare(self, marks: int) -> str:
+    def mark_drives(self, primary: Report, reports: Mapping[str, Report]) -> None:
+        """Start to write the pending mark, if there is one and it is due."""
+        if monotonic() < self._mark_at or any(
+            task and not task.done() for task in (self._task, self._marking)
+        ):
+            return
+        if (pending := pending_mark.read(self._site)) and pending.is_due(primary, reports):
+            self._mark_at = monotonic() + _RETRY_AFTER_S
+            self._marking = asyncio.create_task(self._run(Step.MARK))
+
+    def _must_stay_awaited(self, primary: Report | None) -> bool:
+        """The hold passes to a drive's mark first, unless commits wait for this standby."""
+        pending = pending_mark.read(self._site)
+        is_unmarked = pending is not None and not pending.is_journaled
+        is_needed = primary is not None and not primary.standbys
+        return clones.is_kept(self._site) or (is_unmarked and not is_needed)
+
+    async def _run(self, step: Step) -> str:
         """Returns why it did not finish, if it did not."""
         try:
             process = await asyncio.create_subprocess_exec(
-                *python_command("objstore_site.failover.stranded_check"),
-                str(marks),
-                stdout=asyncio.subprocess.PIPE,
+                *python_command(CHECK), step, stdout=asyncio.subprocess.PIPE
             )
             try:
                 async with asyncio.timeout(_COMPARISON_S):
@@ -120,18 +152,6 @@ class StrandedStandby:
         if output:
             log.warning("%s", output)
         return ""
-
-
-def _marks(primary: Report, reports: Mapping[str, Report], waited_s: float) -> int:
-    """Two marks stop the store until it has merged, which needs every host.
-
-    And no node can register until the primary has a standby, which this host becomes afterwards.
-    """
-    if not any(one.is_streaming for one in primary.standbys):
-        return 1
-    if all(host.name in reports for host in primary.roster.hosts):
-        return 2
-    return int(waited_s > _HOSTS_WITHIN_S)
 
 
 def _is_behind_another(own: Report, reports: Mapping[str, Report]) -> bool:

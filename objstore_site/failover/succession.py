@@ -13,6 +13,8 @@ import re
 from collections.abc import Iterable, Mapping
 from pathlib import Path
 
+from msgspec.structs import replace
+
 from objstore_site.embedded import wal
 from objstore_site.failover import strictness
 from objstore_site.failover.etcd import (
@@ -57,6 +59,20 @@ async def vouch(
             await etcd.swap(STRICT, record.revision, None)
     elif has_voter and record.value.decode() != site.name and strictness.is_enforced(site):
         await etcd.swap(STRICT, record.revision, site.name.encode())
+
+
+def as_recorded(
+    standbys: Iterable[Standby], keys: Mapping[str, Entry], roster: Roster
+) -> tuple[Standby, ...]:
+    """A member counts as synchronous only once etcd names it as a voter, so that it can take over.
+
+    PostgreSQL lets it confirm commits a little earlier.
+    """
+    voters = (parsed(keys, SYNC).get("sync_standby") or "").split(",")
+    waiting = {host.name[:_NAME_LENGTH] for host in roster.members if host.name not in voters}
+    return tuple(
+        replace(one, is_synchronous=False) if one.name in waiting else one for one in standbys
+    )
 
 
 async def restore_voters(

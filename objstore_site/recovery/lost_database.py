@@ -152,7 +152,7 @@ class Survey:
             return (
                 f"The members {', '.join(left)} are a majority. While they run, they choose a"
                 " primary that has every commit; see logs/patroni.log if they do not. If they wait"
-                " for a member that is down, start it: a recovery gives up its last commits."
+                " for a member that is down, start it: a recovery lacks its last commits."
             )
         if best := gate.newer_host(site, roster, self.reports):
             return f"{best} has a newer copy of the database. Run this there."

@@ -102,7 +102,7 @@ def _degradation(cluster: dict[str, Any]) -> Iterator[Problem]:
         collection["drives_unverified"],
         collection["refuses_requests"],
         collection.get("damage", ""),
-        collection.get("absent_standbys", ()),
+        collection.get("awaited_members", ()),
     )
     if hold.refuses_requests:
         yield Problem(State.UNAVAILABLE, hold.problem, hold.fix, "collection-held")

@@ -24,10 +24,10 @@ class Hold:
     refuses_requests: bool = False
     damage: str = ""
     # The members that were away when the database last started.
-    absent_standbys: Sequence[str] = ()
+    awaited_members: Sequence[str] = ()
 
     def __bool__(self) -> bool:
-        return bool(self.is_critical or self.unverified or self.absent_standbys)
+        return bool(self.is_critical or self.unverified or self.awaited_members)
 
     @property
     def is_critical(self) -> bool:
@@ -41,8 +41,8 @@ class Hold:
             cause = f"The database is older than the data on {_listed(self.ahead)}."
         elif self.unverified:
             cause = f"The last recovery could not see {_listed(self.unverified)}."
-        elif self.absent_standbys:
-            hosts = " and ".join(self.absent_standbys)
+        elif self.awaited_members:
+            hosts = " and ".join(self.awaited_members)
             cause = f"The database started without {hosts}, which may have its last commits."
         else:
             return ""
@@ -58,8 +58,8 @@ class Hold:
             return "Run `objstore reconcile` to take that data in."
         if self.unverified:
             return "Start the missing hosts, or remove them or their drives if they are lost."
-        if self.absent_standbys:
-            host = self.absent_standbys[0]
+        if self.awaited_members:
+            host = self.awaited_members[0]
             return (
                 f"This ends once {host} runs and has been compared with the primary. Only if it is"
                 f" lost for good, run `objstore cluster remove-host {host}`."
@@ -71,7 +71,7 @@ class Hold:
             "held": bool(self),
             "drives_ahead": self.ahead,
             "drives_unverified": self.unverified,
-            "absent_standbys": list(self.absent_standbys),
+            "awaited_members": list(self.awaited_members),
             "refuses_requests": self.refuses_requests,
             "damage": self.damage,
             "reason": f"{self.problem} {self.fix}".strip(),
@@ -88,7 +88,7 @@ def current() -> Hold:
         unverified=[drive for drive, state in states if state == State.UNVERIFIED],
         refuses_requests=bool(states or damage) and refuses_requests(),
         damage=damage,
-        absent_standbys=statements.one("SELECT history_absent_standbys()"),
+        awaited_members=statements.one("SELECT history_awaited_members()"),
     )
 
 

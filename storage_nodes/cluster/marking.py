@@ -131,7 +131,7 @@ async def mark_ahead(settings: Config, mark: Mark, enough: int) -> None:
                 uuid, seen = UUID(line["uuid"]), line["mark"]
                 if not seen or (await lanes.fetch(MISC, _COVERS, (Jsonb(seen),)))[0][0]:
                     unmarked.append((node, uuid, line))
-                elif seen["lineage"] == str(mark.lineage):
+                elif seen["lineage"] == (mark.lineage and str(mark.lineage)):
                     shown += 1
             for node, uuid, line in unmarked if enough > 1 else unmarked[: 0 if shown else 1]:
                 await _send(node, uuid, line, _Verdict(mark, False, {uuid}, {}))

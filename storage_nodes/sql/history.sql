@@ -51,17 +51,17 @@ CREATE OR REPLACE FUNCTION history_covers(mark jsonb) RETURNS boolean LANGUAGE s
          WHERE id = (mark ->> 'history')::uuid AND position >= (mark ->> 'position')::bigint)
 $$;
 
--- history_absent_standbys: the hosts that may have commits which another member has lost.
--- See objstore_site/failover/absent_standbys.py.
-CREATE OR REPLACE FUNCTION history_absent_standbys() RETURNS text[] LANGUAGE sql STABLE AS $$
-    SELECT string_to_array(coalesce(current_setting('objstore.absent_standbys', true), ''), ',')
+-- history_awaited_members: the hosts that may have commits which another member has lost.
+-- See objstore_site/failover/awaited_members.py.
+CREATE OR REPLACE FUNCTION history_awaited_members() RETURNS text[] LANGUAGE sql STABLE AS $$
+    SELECT string_to_array(coalesce(current_setting('objstore.awaited_members', true), ''), ',')
 $$;
 
 -- history_is_in_doubt: a drive or a standby has, or may have, data that this database lacks.
 CREATE OR REPLACE FUNCTION history_is_in_doubt() RETURNS boolean LANGUAGE sql STABLE AS $$
     SELECT EXISTS (SELECT FROM drive_coverage c JOIN drive d ON d.id = c.drive_id
                     WHERE c.state <> 'covered' AND d.state <> 'removed')
-        OR history_absent_standbys() <> '{}'
+        OR history_awaited_members() <> '{}'
 $$;
 
 -- history_is_outdated: this database's access rules cannot be trusted. Without a journal as evidence,

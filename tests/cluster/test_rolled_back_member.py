@@ -1,5 +1,6 @@
 """A member loses its last commits, while the only other one that has them is down."""
 
+import os
 import shutil
 import signal
 import subprocess
@@ -76,11 +77,13 @@ def reset_to_snapshot(host):
     (host.root / "snapshot").rename(Home(host.home).database)
 
 
-def cut_power(cluster):
+def cut_power(cluster, spared=None):
+    """The spared host is only frozen."""
     for host in cluster.hosts:
         host.freeze()
     for host in cluster.hosts:
-        host.kill()
+        if host is not spared:
+            host.kill()
 
 
 def is_held(host):
@@ -88,7 +91,7 @@ def is_held(host):
     return view and view.holds_patroni and len(view.with_quorum) == 2
 
 
-def lose_the_last_commit(cluster, *, is_recorded=False, is_write=True):
+def lose_the_last_commit(cluster, *, is_recorded=False, body=b"acknowledged", spares_standby=False):
     """Returns the stopped primary, the standby without the commit, and the one with it."""
     primary = cluster.settled()
     lagging, confirming = (host for host in cluster.hosts if host is not primary)
@@ -100,13 +103,13 @@ def lose_the_last_commit(cluster, *, is_recorded=False, is_write=True):
     if not is_recorded:
         send(signal.SIGSTOP, named(primary, "patroni_main"))
     take_snapshot(primary)
-    if is_write:
-        client.put_object(Bucket="photos", Key="acknowledged", Body=b"acknowledged")
+    if body:
+        client.put_object(Bucket="photos", Key="acknowledged", Body=body)
     else:
         primary.sql("CREATE TABLE unjournaled ()")
     if is_recorded:
         time.sleep(3)  # Patroni records the position in each of its rounds
-    cut_power(cluster)
+    cut_power(cluster, spared=confirming if spares_standby else None)
     reset_to_snapshot(primary)
     return primary, lagging, confirming
 
@@ -118,9 +121,30 @@ def read(cluster, host, key):
         return None
 
 
-def absent_standbys(host):
+def wait_for_merge(cluster, host):
+    def is_merged():
+        return read(cluster, host, "acknowledged") == b"acknowledged"
+
+    wait_for(is_merged, "the merge", within_s=300, tail=cluster.log_tail)
+
+
+def serve_without_the_commit(cluster, primary, lagging):
+    lagging.start(wait=False)
+    primary.start()
+    lagging.wait_until_ready()
+    cluster.client(primary).put_object(Bucket="photos", Key="later", Body=b"later")
+
+
+def wait_for_drives_ahead(cluster, host):
+    def is_ahead():
+        return host.sql("SELECT count(*) FROM drive_coverage WHERE state = 'ahead'") != [(0,)]
+
+    wait_for(is_ahead, "a drive's mark", within_s=200, tail=cluster.log_tail)
+
+
+def awaited_members(host):
     try:
-        return host.sql("SELECT history_absent_standbys()")[0][0]
+        return host.sql("SELECT history_awaited_members()")[0][0]
     except psycopg.Error:
         return None
 
@@ -138,24 +162,16 @@ def start_and_kill_before_comparison(host):
 
 def test_the_commit_is_merged_when_its_standby_returns(cluster):
     primary, lagging, confirming = lose_the_last_commit(cluster)
-    lagging.start(wait=False)
-    primary.start()
-    lagging.wait_until_ready()
-    cluster.client(primary).put_object(Bucket="photos", Key="later", Body=b"later")
+    serve_without_the_commit(cluster, primary, lagging)
     assert read(cluster, primary, "acknowledged") is None
     collection = primary.manage_json("cluster", "status")["collection"]
-    assert (collection["held"], collection["absent_standbys"]) == (True, [confirming.name])
+    assert (collection["held"], collection["awaited_members"]) == (True, [confirming.name])
     assert primary.sql("SELECT may_collect()") == [(False,)]
     start_and_kill_before_comparison(confirming)
 
     confirming.start(wait=False)
 
-    wait_for(
-        lambda: read(cluster, primary, "acknowledged") == b"acknowledged",
-        "the merge",
-        within_s=300,
-        tail=cluster.log_tail,
-    )
+    wait_for_merge(cluster, primary)
     assert "in the journal now" in (Home(confirming.home).logs / "agent.log").read_text()
     successor = cluster.settled()
     assert [read(cluster, successor, key) for key in ("before", "later")] == [b"before", b"later"]
@@ -164,10 +180,7 @@ def test_the_commit_is_merged_when_its_standby_returns(cluster):
 
 def test_its_standby_gives_its_changes_and_is_cloned_while_the_other_one_is_down(cluster):
     primary, lagging, confirming = lose_the_last_commit(cluster)
-    lagging.start(wait=False)
-    primary.start()
-    lagging.wait_until_ready()
-    cluster.client(primary).put_object(Bucket="photos", Key="later", Body=b"later")
+    serve_without_the_commit(cluster, primary, lagging)
     lagging.kill()
 
     confirming.start(wait=False)
@@ -177,22 +190,77 @@ def test_its_standby_gives_its_changes_and_is_cloned_while_the_other_one_is_down
 
     wait_for(is_kept, "its clone", within_s=200, tail=cluster.log_tail)
     assert primary.sql("SELECT may_collect()") == [(False,)]
-    lagging.start()
-    confirming.wait_until_ready()  # a host that is starting would miss the pause, and take over
-    primary = cluster.settled()
     collection = primary.manage_json("cluster", "status")["collection"]
-    assert "objstore reconcile" in collection["reason"]
-    primary.manage("reconcile", "--yes")
-    wait_for(
-        lambda: read(cluster, primary, "acknowledged") == b"acknowledged",
-        "the merge",
-        within_s=200,
-        tail=cluster.log_tail,
+    assert ("objstore reconcile" in collection["reason"], collection["refuses_requests"]) == (
+        True,
+        False,
     )
+
+    lagging.start(wait=False)
+
+    wait_for_merge(cluster, primary)
+
+
+def test_a_standby_that_has_kept_running_cannot_stream_before_it_knows(cluster):
+    primary, lagging, confirming = lose_the_last_commit(cluster, spares_standby=True)
+    serve_without_the_commit(cluster, primary, lagging)
+
+    send(signal.SIGCONT, postgres(confirming))
+
+    log = Home(confirming.home).logs / "patroni.log"
+    refusal = f'slot "{confirming.name.replace("-", "_")}" does not exist'
+    before = log.read_text().count(refusal)
+    wait_for(lambda: log.read_text().count(refusal) > before + 2, "its attempts", within_s=60)
+    confirming.kill()
+    confirming.start(wait=False)
+    wait_for_merge(cluster, primary)
+
+
+def test_the_shards_of_a_copy_that_cannot_be_read_are_held_and_then_quarantined(cluster):
+    body = os.urandom(8 << 20)  # a smaller object would go into a pack that the primary knows
+    primary, lagging, confirming = lose_the_last_commit(cluster, body=body)
+    serve_without_the_commit(cluster, primary, lagging)
+    (Home(confirming.home).database / "global" / "pg_control").write_bytes(bytes(8192))
+
+    confirming.start(wait=False)
+
+    wait_for(lambda: awaited_members(primary) == [], "its clone", within_s=240)
+    assert cluster.settled() is primary
+    wait_for_drives_ahead(cluster, primary)
+    assert primary.sql("SELECT may_collect()") == [(False,)]
+    assert read(cluster, primary, "later") == b"later"
+    confirming.wait_until_ready()
+    primary.manage("reconcile", "--yes")
+    cluster.settled().wait_until_ready()
+    wait_for(lambda: primary.sql("SELECT may_collect()") == [(True,)], "collection")
+    quarantined = [file for host in cluster.hosts for file in host.root.rglob("quarantine/**/*")]
+    assert any(file.is_file() and body[:100] in file.read_bytes() for file in quarantined)
+
+
+@pytest.mark.parametrize("can_start", [True, False])
+def test_a_member_that_has_missed_a_recovery_is_compared_when_it_returns(cluster, can_start):
+    _, lagging, confirming = lose_the_last_commit(cluster)
+    lagging.start(wait=False)
+    wait_for(lambda: lagging.view, "its agent")
+    lagging.manage("cluster", "recover", "--from", "standby", "--yes")
+    wait_for(lambda: read(cluster, lagging, "before"), "the recovery", within_s=120)
+    assert read(cluster, lagging, "acknowledged") is None
+    if not can_start:
+        (Home(confirming.home).database / "global" / "pg_control").write_bytes(bytes(8192))
+
+    confirming.start()
+
+    wait_for_drives_ahead(cluster, lagging)
+    outcome = (Home(confirming.home).logs / "comparison.log").read_text()
+    assert ("in the journal now" if can_start else "cannot be merged") in outcome
+    assert list(confirming.home.glob("postgresql.2*"))
+    if can_start:
+        lagging.manage("reconcile", "--yes")
+        wait_for_merge(cluster, lagging)
 
 
 def test_a_standby_that_has_diverged_without_changes_never_streams_onto_its_pages(cluster):
-    primary, lagging, confirming = lose_the_last_commit(cluster, is_write=False)
+    primary, lagging, confirming = lose_the_last_commit(cluster, body=None)
     lagging.start(wait=False)
     primary.start()
     lagging.wait_until_ready()
@@ -255,17 +323,12 @@ def test_the_commit_is_merged_when_the_former_primary_returns(cluster):
     confirming.start()
     cluster.client(confirming).put_object(Bucket="photos", Key="later", Body=b"later")
     assert read(cluster, confirming, "acknowledged") is None
-    assert absent_standbys(confirming) == [primary.name]
+    assert awaited_members(confirming) == [primary.name]
     start_and_kill_before_comparison(primary)
 
     primary.start(wait=False)
 
-    wait_for(
-        lambda: read(cluster, confirming, "acknowledged") == b"acknowledged",
-        "the merge",
-        within_s=300,
-        tail=cluster.log_tail,
-    )
+    wait_for_merge(cluster, confirming)
     successor = cluster.settled()
     assert [read(cluster, successor, key) for key in ("before", "later")] == [b"before", b"later"]
     wait_for(lambda: successor.sql("SELECT may_collect()") == [(True,)], "collection")
@@ -283,11 +346,11 @@ def test_a_former_primary_without_changes_of_its_own_is_rewound(cluster):
     cut_power(cluster)
     first.start(wait=False)
     second.start()
-    assert absent_standbys(second) == [primary.name]
+    assert awaited_members(second) == [primary.name]
 
     primary.start(wait=False)
 
-    wait_for(lambda: absent_standbys(second) == [], "the release", within_s=120)
+    wait_for(lambda: awaited_members(second) == [], "the release", within_s=120)
     assert cluster.settled().view.roster.epoch == 0
     assert "pg_rewind exit code=0" in (Home(primary.home).logs / "patroni.log").read_text()
 
@@ -299,11 +362,11 @@ def test_two_members_serve_after_a_power_cut_and_collect_once_the_third_is_back(
     present.start(wait=False)
     primary.start()
     assert read(cluster, primary, "before") == b"before"
-    assert absent_standbys(primary) == [late.name]
+    assert awaited_members(primary) == [late.name]
 
     late.start()
 
-    wait_for(lambda: absent_standbys(primary) == [], "the release", tail=cluster.log_tail)
+    wait_for(lambda: awaited_members(primary) == [], "the release", tail=cluster.log_tail)
     assert cluster.settled().view.roster.epoch == 0
     assert not list(late.home.glob("postgresql.*"))
 

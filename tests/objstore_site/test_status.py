@@ -83,7 +83,7 @@ def report_of(cluster, serving=SERVING):
             "release 7",
         ),
         ("collection", {"drives_unverified": [2]}, "warning", 0, "could not see 1 drive"),
-        ("collection", {"absent_standbys": ["store2"]}, "warning", 0, "started without store2"),
+        ("collection", {"awaited_members": ["store2"]}, "warning", 0, "started without store2"),
         ("stored", {"journal": {"drives": -1}}, "degraded", 3, "cannot be rebuilt"),
         ("segments", {"degraded": 1, "unreadable": 1}, "unavailable", 4, "cannot be read"),
         ("metadata", {"writes_blocked": True}, "unavailable", 4, "No standby"),

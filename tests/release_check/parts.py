@@ -28,6 +28,7 @@ EXTENDED = {
     "extended-membership": ["cluster/test_membership.py"],
     "extended-member-faults": ["cluster/test_member_faults.py"],
     "extended-recovery": ["cluster/test_recovery_campaign.py"],
+    "extended-rolled-back": ["cluster/test_rolled_back_member.py"],
     "extended-volumes": ["cluster/test_volumes.py", "cluster/test_accidents.py"],
     "extended-owner": ["cluster/test_owner_is_told.py"],
     "extended-minio-volume": ["objstore_features/switching/test_*.py"],

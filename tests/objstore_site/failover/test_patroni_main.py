@@ -84,7 +84,7 @@ def test_a_standby_yields_to_an_awaited_last_primary(
     standby = patroni_main.KeepingHa.__new__(patroni_main.KeepingHa)
     standby.cluster = cluster_with(monkeypatch, "bc")
     standby.cluster.config.data["postgresql"] = {
-        "parameters": {"objstore.absent_standbys": awaited}
+        "parameters": {"objstore.awaited_members": awaited}
     }
     standby.state_handler = Mock(last_operation=lambda: 100)
     standby.fetch_nodes_statuses = lambda members: [Mock(wal_position=position)]

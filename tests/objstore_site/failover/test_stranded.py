@@ -6,7 +6,7 @@ import pytest
 from msgspec.structs import replace
 
 from objstore_core.base.config import Config
-from objstore_site.failover import clones, guards, recloning, stranded
+from objstore_site.failover import clones, guards, pending_mark, recloning, stranded
 from objstore_site.failover.database import DatabaseState
 from objstore_site.failover.reports import Report, Standby
 from objstore_site.failover.roster import Profile
@@ -16,11 +16,12 @@ from tests.objstore_site.failover.test_recloning import EndlessSource, Etcd
 
 STREAMING = DatabaseState(is_streaming=True, received_lsn=9)
 STUCK = DatabaseState(received_lsn=9)
+STANDBY = Standby(name="c", is_streaming=True, is_synchronous=True, lag_bytes=0, lag_s=0)
 
 
 class Member:
     def __init__(self, site, monkeypatch):
-        self.site, self.now, self.outcomes = site, 0.0, []
+        self.site, self.now, self.outcomes, self.steps = site, 0.0, [], []
         for module in (stranded, guards, recloning):
             monkeypatch.setattr(module, "monotonic", lambda: self.now)
         has_begun = self.has_begun_to_clone = asyncio.Event()
@@ -33,12 +34,13 @@ class Member:
         monkeypatch.setattr(recloning, "Source", Source)
         self.standby = stranded.StrandedStandby(site)
         self.recloner = recloning.Recloner(site, etcd := Etcd())
-        self.etcd, self.standby._compare = etcd, self.compare
+        self.etcd, self.standby._run = etcd, self.compare
         roster = site.stored_roster()
         self.own = Report(profile=site.profile, roster=roster, has_quorum=True, wal_lsn=9)
         self.primary = Report(profile=Profile(name="b", address="b"), roster=roster)
 
-    async def compare(self, marks):
+    async def compare(self, step):
+        self.steps.append(step)
         return self.outcomes.pop(0) if self.outcomes else "The drives do not answer."
 
     async def run(self, state, seconds, *others, is_awaited=False):
@@ -116,22 +118,58 @@ async def test_a_copy_is_compared_only_after_it_has_replayed_its_wal(member):
 
 
 @pytest.mark.parametrize(
-    ("has_standby", "all_answer", "waited_s", "marks"),
+    ("has_standby", "all_answer", "restricts", "is_due"),
     [
-        pytest.param(True, True, 3, 2, id="every host answers"),
-        pytest.param(True, False, 3, 0, id="one may still start"),
-        pytest.param(True, False, 301, 1, id="it stays away"),
-        pytest.param(False, True, 3, 1, id="commits wait for this standby"),
+        pytest.param(True, True, False, True, id="every host answers"),
+        pytest.param(True, False, False, False, id="one is away"),
+        pytest.param(True, False, True, True, id="one is away, and a key was revoked"),
+        pytest.param(False, True, True, False, id="commits wait for this standby"),
     ],
 )
-def test_the_store_is_stopped_only_for_a_merge_that_can_run(
-    member, has_standby, all_answer, waited_s, marks
+async def test_the_store_is_stopped_for_a_merge_that_can_run_or_a_revocation(
+    member, has_standby, all_answer, restricts, is_due
 ):
-    standby = Standby(name="c", is_streaming=True, is_synchronous=True, lag_bytes=0, lag_s=0)
-    primary = replace(member.primary, standbys=(standby,) * has_standby)
-    reports = {member.site.name: member.own} if all_answer else {}
+    roster = replace(member.primary.roster, anchor="")
+    primary = replace(member.primary, roster=roster, standbys=(STANDBY,) * has_standby)
+    pending = replace(pending_mark.unmergeable(), is_journaled=True, restricts=restricts)
+    pending_mark.write(member.site, pending)
 
-    assert stranded._marks(primary, reports, waited_s) == marks
+    member.standby.mark_drives(primary, {member.site.name: member.own} if all_answer else {})
+    await asyncio.sleep(0)
+
+    assert member.steps == [stranded.Step.MARK] * is_due
+
+
+@pytest.mark.parametrize("is_needed", [True, False])
+async def test_the_clone_of_an_unread_copy_is_cleared_after_a_drive_is_marked(member, is_needed):
+    member.primary = replace(member.primary, standbys=() if is_needed else (STANDBY,))
+    pending_mark.write(member.site, pending_mark.unmergeable())
+    member.outcomes.append("")
+
+    await member.run(STUCK, 10, is_awaited=True)
+    assert member.standby.is_cleared is is_needed
+
+    pending_mark.clear(member.site)
+    await member.run(STUCK, 1, is_awaited=True)
+    assert member.standby.is_cleared
+
+
+async def test_that_it_awaits_a_comparison_is_remembered_through_a_pause(member):
+    await member.run(STUCK, 1, is_awaited=True)
+    member.own = replace(member.own, has_quorum=False)
+    await member.run(STUCK, 1)
+    assert member.site.awaited_file.exists()
+
+    member.own = replace(member.own, has_quorum=True)
+    member.outcomes.append("")
+    await member.run(STUCK, 10, is_awaited=True)
+    assert not member.site.awaited_file.exists()
+
+
+def test_a_damaged_pending_mark_still_holds_collection(member):
+    (member.site.directory / "pending-mark.json").write_text("{")
+
+    assert pending_mark.read(member.site).is_due(member.primary, {})
 
 
 async def test_a_kept_copy_that_is_promoted_does_not_pass_its_mark_to_clones(member):
@@ -166,3 +204,4 @@ async def test_an_awaited_copy_that_does_not_start_outlasts_its_clone(member, is
 
     assert len(list(member.site.home.path.glob("postgresql.*"))) == is_awaited
     assert not clones.replaced(member.site).exists()
+    assert bool(pending_mark.read(member.site)) == is_awaited

@@ -10,6 +10,7 @@ from objstore_site.failover.etcd import HISTORY, LEADER, PATRONI_CONFIG, STATUS,
 from objstore_site.failover.reports import Report, Standby
 from objstore_site.failover.roster import Host, Profile, Role, Roster
 from objstore_site.failover.succession import (
+    as_recorded,
     lacks_recorded_wal,
     restore_voters,
     vouch,
@@ -182,3 +183,18 @@ def test_a_copy_that_is_behind_its_record_waits_for_the_member_that_has_the_rest
         (tmp_path / "standby.signal").touch()
 
     assert lacks_recorded_wal(name, keys, reports, tmp_path) == waits
+
+
+@pytest.mark.parametrize(("voters", "expected"), [(None, []), ("b", ["b"]), ("b,c", ["b", "c"])])
+def test_a_member_is_reported_as_synchronous_only_if_it_could_take_over(voters, expected):
+    hosts = tuple(Host(profile=Profile(name=one, address=one), role=Role.VOTER) for one in "abc")
+    keys = {SYNC: Entry(json.dumps({"leader": "a", "sync_standby": voters}).encode(), 1)}
+    state = {"is_streaming": True, "is_synchronous": True, "lag_bytes": 0, "lag_s": 0}
+
+    found = as_recorded(
+        [Standby(name=one, **state) for one in "bc"],
+        keys,
+        Roster(is_ha=True, anchor="", hosts=hosts),
+    )
+
+    assert [one.name for one in found if one.is_synchronous] == expected

@@ -6,6 +6,7 @@ import pytest
 from objstore_core.django_helpers import statements
 from objstore_core.tenants import credentials
 from objstore_site.recovery import procedure, stranded_changes
+from objstore_site.recovery.stranded_changes import Difference, Origin
 from storage_nodes.cluster import holds
 from storage_nodes.journal.checking.findings import JournalUnusable
 from storage_nodes.journal.rebuild import history
@@ -25,18 +26,24 @@ def marks(monkeypatch):
     return given
 
 
-def compare(source, function, *arguments, absent=""):
+def compare(source, function, *arguments, **options):
     settle()
-    held = f"-c objstore.absent_standbys={absent}"
     with (
         psycopg.connect(source.url, options="-c timezone=UTC") as standby,
-        psycopg.connect(source.target, autocommit=True, options=held) as primary,
+        psycopg.connect(source.target, autocommit=True) as primary,
     ):
-        return function(standby, primary, *arguments)
+        return function(standby, primary, *arguments, **options)
 
 
-def needs_merge(source, *, was_primary=False, absent=""):
-    return compare(source, stranded_changes.compare, "c", was_primary, absent=absent).needs_merge
+def needs_merge(source, origin=Origin.STANDBY, **options):
+    return compare(source, stranded_changes.compare, origin, **options).needs_merge
+
+
+def merge(source, origin):
+    compare(source, stranded_changes.journal, compare(source, stranded_changes.compare, origin))
+    directories = open_all(list(spill(source.storage, source.below / "drives").values()))[0]
+    with psycopg.connect(source.target, autocommit=True) as connection:
+        procedure.run(connection, directories, procedure.Plan(cause=procedure.AUTOMATIC))
 
 
 @pytest.mark.parametrize("is_partly_journaled", [False, True])
@@ -52,12 +59,13 @@ def test_its_writes_and_revocations_are_merged(source, copy, marks, is_partly_jo
             "UPDATE journal_state SET (number, xid, id) = (%s, %s::xid8, %s)", *state
         )
     source.do(bucket, "put", "last", b"abc")
+    assert compare(source, stranded_changes.compare, Origin.STANDBY) == Difference(True)
     credentials.disable(bucket.access_key)
-    assert needs_merge(source)
+    assert compare(source, stranded_changes.compare, Origin.STANDBY).restricts
 
-    compare(source, stranded_changes.journal, (), 2)
+    compare(source, stranded_changes.journal, Difference(True))
     written = files(source.storage)
-    compare(source, stranded_changes.journal, (), 2)
+    compare(source, stranded_changes.journal, Difference(True))
 
     assert files(source.storage) == written
     assert marks[0] == marks[1]
@@ -75,28 +83,38 @@ def test_its_writes_and_revocations_are_merged(source, copy, marks, is_partly_jo
     assert copy.column("SELECT enabled FROM access_key WHERE id = %s", bucket.access_key) == [False]
 
 
-@pytest.mark.parametrize("was_primary", [True, False])
-def test_what_clients_did_later_stands(source, copy, marks, was_primary):
+@pytest.mark.parametrize("origin", [Origin.PRIMARY, Origin.STANDBY])
+def test_what_clients_did_later_stands(source, copy, marks, origin):
     bucket = source.bucket("")
     for key in ("deleted", "rewritten", "untouched"):
         source.do(bucket, "put", key, b"a")
     copy.fork()
     for key in ("untouched", "deleted", "rewritten"):
+        source.do(bucket, "put", key, b"abcd")
         source.do(bucket, "put", key, b"ab")
     with copy.in_copy(bucket) as here:
         source.do(here, "delete", "deleted")
         source.do(here, "put", "rewritten", b"abc")
 
-    difference = compare(source, stranded_changes.compare, "c", was_primary)
-    compare(source, stranded_changes.journal, difference.superseded, 2)
+    merge(source, origin)
 
-    directories = open_all(list(spill(source.storage, source.below / "drives").values()))[0]
-    with psycopg.connect(source.target, autocommit=True) as connection:
-        procedure.run(connection, directories, procedure.Plan(cause=procedure.AUTOMATIC))
-    kept = [] if was_primary else [("rewritten.recovered", 2)]
     found = [(key.partition("-")[0], size) for key, size in copy.versions()]
-    assert found == [("rewritten", 3), *kept, ("untouched", 2)]
-    assert len(copy.sql("SELECT 1 FROM bucket_document WHERE kind = 'conflict'")) == len(kept)
+    assert found == [("rewritten", 3), ("rewritten.recovered", 2), ("untouched", 2)]
+    is_closed = bool(copy.sql("SELECT 1 FROM bucket_document WHERE kind = 'conflict'"))
+    assert is_closed == (origin is Origin.STANDBY)
+
+
+def test_a_copy_from_before_a_recovery_counts_only_beyond_what_that_knew(source, copy):
+    bucket = source.bucket("")
+    copy.fork()
+    source.do(bucket, "put", "key", b"a")
+    statements.changed("UPDATE change SET at = at - interval '9 days'")
+    copy.sql("DELETE FROM change")
+    [(last,)] = statements.rows("SELECT xid::text::bigint FROM change WHERE key = 'key'")
+
+    for position, expected in ((last - 1, True), (last + 100, False)):
+        copy.sql(f"UPDATE database_history SET position = {position}")
+        assert needs_merge(source, Origin.FORMER_EPOCH) is expected
 
 
 @pytest.mark.parametrize("request_", [("put", "key", b"ab"), ("delete", "key")])
@@ -105,12 +123,12 @@ def test_a_request_that_the_client_has_repeated_needs_no_merge(source, copy, req
     source.do(bucket, "put", "key", b"a")
     copy.fork()
     source.do(bucket, *request_)
-    assert needs_merge(source, was_primary=True)
+    assert needs_merge(source, Origin.PRIMARY)
 
     with copy.in_copy(bucket) as here:
         source.do(here, *request_)
 
-    assert not needs_merge(source, was_primary=True)
+    assert not needs_merge(source, Origin.PRIMARY)
 
 
 def test_the_expiry_of_an_older_object_supersedes_nothing(source, copy):
@@ -137,7 +155,7 @@ def test_a_shared_change_beyond_the_compared_ones_supersedes_nothing(source, cop
     [(later,)] = statements.rows("SELECT count(*) FROM change WHERE xid > %s::xid8", first)
     monkeypatch.setattr(stranded_changes, "MOST_CHANGES", later + 1)
 
-    assert not compare(source, stranded_changes.compare, "c", True).superseded
+    assert compare(source, stranded_changes.compare, Origin.PRIMARY) == Difference(True)
 
 
 def test_changes_that_the_primary_may_have_dropped_count_only_if_it_has_held_them(source, copy):
@@ -146,18 +164,18 @@ def test_changes_that_the_primary_may_have_dropped_count_only_if_it_has_held_the
     statements.changed("UPDATE change SET at = at - interval '4 days'")
     copy.sql("DELETE FROM change")
 
-    assert not needs_merge(source, absent="b")
-    assert needs_merge(source, absent="b,c")
+    assert not needs_merge(source)
+    assert needs_merge(source, is_awaited=True)
 
 
 def test_an_absent_standby_holds_collection(source):
     assert holds.may_collect()
-    statements.changed("SET objstore.absent_standbys = 'c'")
+    statements.changed("SET objstore.awaited_members = 'c'")
     try:
         assert not holds.may_collect()
-        assert holds.current().to_dict()["absent_standbys"] == ["c"]
+        assert holds.current().to_dict()["awaited_members"] == ["c"]
     finally:
-        statements.changed("RESET objstore.absent_standbys")
+        statements.changed("RESET objstore.awaited_members")
     assert not holds.current()
 
 
@@ -169,6 +187,6 @@ def test_no_drive_is_marked_for_a_journal_that_is_gone(source, copy, marks):
     before = files(source.storage)
 
     with pytest.raises(JournalUnusable):
-        compare(source, stranded_changes.journal, (), 2)
+        compare(source, stranded_changes.journal, Difference(True))
 
     assert (files(source.storage), marks) == (before, [])

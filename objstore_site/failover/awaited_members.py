@@ -16,7 +16,7 @@ from objstore_site.failover.reports import Report
 
 log = logging.getLogger("objstore_site.ha.guards")
 
-SETTING = "objstore.absent_standbys"
+SETTING = "objstore.awaited_members"
 
 
 def unrecorded(name: str, keys: Mapping[str, Entry], reports: Mapping[str, Report]) -> set[str]:
@@ -49,18 +49,11 @@ async def record(etcd: Etcd, keys: Mapping[str, Entry], names: set[str]) -> None
 async def release(
     etcd: Etcd, keys: Mapping[str, Entry], own: Report, reports: Mapping[str, Report]
 ) -> None:
-    """On the primary: drop the names of those that follow it, or are no longer members."""
-    if not (names := recorded(keys)):
-        return
-    # A standby that has diverged also streams for moments, on its own timeline.
-    following = {
-        one.name
-        for one in own.standbys
-        if one.is_streaming and not one.is_catching_up and one.name in reports
-        if reports[one.name].wal_timeline == own.wal_timeline
-    }
-    absent = {host.name for host in own.roster.members} - following - {own.profile.name}
-    await drop(etcd, keys, names - absent)
+    """On the primary: drop the names of all that will not drop their own after a comparison."""
+    if names := recorded(keys):
+        outdated = {name for name, one in reports.items() if not one.can_compare}
+        standbys = {host.name for host in own.roster.members} - {own.profile.name}
+        await drop(etcd, keys, names - (standbys - outdated))
 
 
 async def drop(etcd: Etcd, keys: Mapping[str, Entry], names: set[str]) -> None:

@@ -4,9 +4,9 @@ import json
 
 import pytest
 
-from objstore_site.failover import absent_standbys
+from objstore_site.failover import awaited_members
 from objstore_site.failover.etcd import LEADER, PATRONI_CONFIG, SYNC, Entry
-from objstore_site.failover.reports import Report, Standby
+from objstore_site.failover.reports import Report
 from objstore_site.failover.roster import Host, Profile, Role, Roster
 
 SETTINGS = {"ttl": 20, "postgresql": {"parameters": {"max_connections": 600}}}
@@ -24,13 +24,12 @@ class Etcd:
         return True
 
 
-def report(name, members="abc", timeline=3, standbys=(), **fields):
+def report(name, members="abc", timeline=3, **fields):
     hosts = tuple(Host(profile=Profile(name=one, address=one), role=Role.VOTER) for one in members)
     return Report(
         profile=Profile(name=name, address=name),
         roster=Roster(is_ha=True, anchor="", hosts=hosts),
         wal_timeline=timeline,
-        standbys=standbys,
         **fields,
     )
 
@@ -50,11 +49,11 @@ def report(name, members="abc", timeline=3, standbys=(), **fields):
 async def test_the_silent_members_that_share_its_last_commits_are_recorded_once(state, expected):
     etcd, reports = Etcd(**state), {name: report(name) for name in "ab"}
 
-    assert absent_standbys.unrecorded("a", etcd.keys, reports) == expected
+    assert awaited_members.unrecorded("a", etcd.keys, reports) == expected
 
-    await absent_standbys.record(etcd, etcd.keys, expected)
-    assert absent_standbys.recorded(etcd.keys) == expected
-    assert not absent_standbys.unrecorded("a", etcd.keys, reports)
+    await awaited_members.record(etcd, etcd.keys, expected)
+    assert awaited_members.recorded(etcd.keys) == expected
+    assert not awaited_members.unrecorded("a", etcd.keys, reports)
 
 
 @pytest.mark.parametrize(
@@ -69,33 +68,24 @@ async def test_the_silent_members_that_share_its_last_commits_are_recorded_once(
 def test_a_voter_records_a_last_primary_that_could_lose_the_election(last, expected):
     reports = {"a": report("a", wal_lsn=8), "c": report("c", **last)}
 
-    assert absent_standbys.unrecorded("a", Etcd(last="c", voters="a,b").keys, reports) == expected
+    assert awaited_members.unrecorded("a", Etcd(last="c", voters="a,b").keys, reports) == expected
 
 
 @pytest.mark.parametrize(
-    ("members", "timeline", "is_catching_up", "is_released"),
+    ("members", "answer", "is_released"),
     [
-        pytest.param("abc", 3, False, True, id="it follows"),
-        pytest.param("abc", 3, True, False, id="it has not replayed the primary's WAL"),
-        pytest.param("abc", 2, False, False, id="it streams on its own timeline"),
-        pytest.param("ab", 2, True, True, id="it was removed"),
+        pytest.param("abc", None, False, id="it is silent"),
+        pytest.param("abc", {"can_compare": True}, False, id="it will be compared"),
+        pytest.param("abc", {}, True, id="it runs an earlier release"),
+        pytest.param("ab", None, True, id="it was removed"),
     ],
 )
-async def test_the_hold_ends_when_the_standby_has_nothing_more_to_give(
-    members, timeline, is_catching_up, is_released
-):
+async def test_the_primary_ends_only_a_hold_that_no_comparison_will(members, answer, is_released):
     etcd = Etcd()
-    await absent_standbys.record(etcd, etcd.keys, {"c"})
-    standby = Standby(
-        name="c",
-        is_streaming=True,
-        is_synchronous=True,
-        lag_bytes=0,
-        lag_s=0,
-        is_catching_up=is_catching_up,
-    )
-    own = report("a", members, standbys=(standby,))
+    await awaited_members.record(etcd, etcd.keys, {"a", "c"})
+    reports = {} if answer is None else {"c": report("c", **answer)}
 
-    await absent_standbys.release(etcd, etcd.keys, own, {"c": report("c", timeline=timeline)})
+    await awaited_members.release(etcd, etcd.keys, report("a", members), reports)
 
+    assert awaited_members.recorded(etcd.keys) == (set() if is_released else {"c"})
     assert (json.loads(etcd.keys[PATRONI_CONFIG].value) == SETTINGS) == is_released
