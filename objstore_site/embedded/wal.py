@@ -92,7 +92,7 @@ def standby_limits(data: Path) -> dict[str, str]:
     """The settings in the control file, which a standby on this directory must at least have."""
     binaries = programs.postgresql(int((data / "PG_VERSION").read_text()))
     found = re.findall(r"(max_\w+) setting: *(\d+)", _output(binaries / "pg_controldata", data))
-    return {name.replace("xact", "transaction"): value for name, value in found}
+    return {name.replace("xact", "transaction"): value for name, value in found if int(value)}
 
 
 def _controlled_position(binaries: Path, data: Path) -> tuple[int, int]:
