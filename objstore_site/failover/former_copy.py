@@ -17,9 +17,11 @@ from objstore_site.home import database_path
 from objstore_site.supervision.child import Child
 from objstore_site.supervision.interpreter import Starter
 
+# Nothing shows that for a host without drives.
 _MISSED_THE_RECOVERY = """
-SELECT EXISTS (SELECT FROM drive_coverage c JOIN drive d ON d.id = c.drive_id
-                 JOIN node n ON n.id = d.node_id WHERE n.name = %s AND c.state <> 'covered')
+SELECT coalesce(bool_or(coalesce(c.state, 'covered') <> 'covered'), true)
+  FROM drive d JOIN node n ON n.id = d.node_id LEFT JOIN drive_coverage c ON c.drive_id = d.id
+ WHERE n.name = %s AND d.state <> 'removed'
 """
 
 

@@ -14,7 +14,7 @@ import msgspec
 from objstore_core.base.io.files import replace_durably
 from objstore_site.failover.reports import Report
 from objstore_site.failover.site import Site
-from storage_nodes.node.history_mark import Mark
+from storage_nodes.node.history_mark import UNREADABLE, Mark
 
 ADVICE = "It is kept, and collection is held until `objstore reconcile` gives its last commits up."
 
@@ -38,8 +38,8 @@ class PendingMark(msgspec.Struct, frozen=True, kw_only=True):
 
 
 def unmergeable() -> PendingMark:
-    """For commits that cannot be read. The next merge quarantines unknown segments."""
-    return PendingMark(mark=Mark(history=uuid4(), position=0))
+    """For commits that cannot be read. `objstore reconcile` quarantines unknown segments."""
+    return PendingMark(mark=Mark(history=uuid4(), position=UNREADABLE))
 
 
 def read(site: Site) -> PendingMark | None:

@@ -138,9 +138,10 @@ def _journal_former_copy(site: Site, server: EmbeddedPostgres) -> str:
     changes = import_module(_CHANGES)
     with _connect_to_primary() as primary, _connect_to_copy(server.sockets) as copy:
         try:
-            difference = changes.compare(copy, primary, changes.Origin.FORMER_EPOCH)
+            difference = changes.compare_former(copy, primary, has_journaled=clones.is_kept(site))
             if not difference.needs_merge:
                 return "The primary has everything that this host's former database has."
+            clones.keep_after_swap(site)
             mark = changes.journal(copy, primary, difference)
         except _UNMERGEABLE as why:
             return _hold(site, why)

@@ -31,6 +31,7 @@ from storage_nodes.journal.rebuild.directories import Directory
 from storage_nodes.journal.rebuild.history import History
 from storage_nodes.journal.rebuild.rebuilding import refuse_gaps
 from storage_nodes.journal.rebuild.remote import RemoteDirectory
+from storage_nodes.node.history_mark import UNREADABLE
 
 RESTORE, STANDBY, RECONCILE = "restore", "standby", "reconcile"
 # A reconcile that the store runs by itself.
@@ -151,6 +152,9 @@ def run(
         stage = None if journal is None else _take_in(connection, journal, plan, result)
         # The marks of other histories remain; only a merge of their own may accept them.
         others = [] if plan.discards else _of_other_histories(connection, directories, journal)
+        if plan.cause == AUTOMATIC:
+            marks = new_history.uncovered(connection, directories)
+            others += [one for one, mark in marks.items() if mark.position == UNREADABLE]
         accepted = [one for one in directories if one not in others]
         if not plan.discards:
             result.gaps += new_history.missing_journal(connection, accepted, journal)

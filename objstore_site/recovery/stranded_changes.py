@@ -8,7 +8,7 @@ from __future__ import annotations
 import json
 from collections.abc import Collection, Mapping
 from enum import Enum, auto
-from itertools import chain, groupby
+from itertools import chain, islice
 from typing import Any, NamedTuple
 from uuid import UUID
 
@@ -18,9 +18,10 @@ from psycopg.types.json import Jsonb
 from objstore_core.base.config import config
 from objstore_core.base.db.conninfo import Connection
 from objstore_core.tenants.policy import recovered_keys
+from objstore_site.recovery import journal_tail
 from storage_nodes.cluster import marking
 from storage_nodes.formats.shard_name import JournalName
-from storage_nodes.journal import files, newer_rules, queries
+from storage_nodes.journal import files, newer_rules
 from storage_nodes.journal.checking import sources
 from storage_nodes.journal.checking.baseline import Baseline
 from storage_nodes.journal.checking.findings import JournalUnreachable
@@ -46,19 +47,20 @@ SELECT kind, bucket_id::text, key, body FROM change c
    AND coalesce(body ->> 'table', '') NOT IN ('daily_traffic', 'clock_state', 'event_checkpoint')
  ORDER BY seq, c.id
 """
-# The last change that a client made to the null version of each key, on the primary alone.
-_LAST_OWN_CHANGE = f"""
-SELECT DISTINCT ON (bucket_id, key) kind, bucket_id::text, key, body - 'extents' FROM change c
+# The changes that clients made to the null version of each key, on the primary alone.
+_OWN_CHANGES = f"""
+SELECT kind, bucket_id::text, key,
+       jsonb_build_object('etag', body -> 'etag', 'size', body -> 'size') FROM change c
   JOIN unnest(%(buckets)s::uuid[], %(keys)s::text[]) k (bucket_id, key) USING (bucket_id, key)
  WHERE (c.xid, c.id) > (%(xid)s::xid8, %(id)s) AND kind IN ('put', 'complete', 'marker', 'delete')
    AND (body -> 'is_null')::boolean AND context ->> 0 IS DISTINCT FROM 'lifecycle'
    AND NOT EXISTS (SELECT FROM {_THEIRS} WHERE (c.xid, c.id, c.at) = (t.xid::xid8, t.id, t.at))
- ORDER BY bucket_id, key, seq DESC
+ ORDER BY seq
 """
 _WRITES = ("put", "complete", "marker")
 _OF_VERSIONS = (*_WRITES, "amend", "move", "delete")
-# Transactions that are open on the standby never end there, so they hold no change back.
-_NO_HORIZON = str((1 << 63) - 1)
+# Two members that continue one journal at once would make it unusable. The session's end frees it.
+_TAKE_TURN = "SELECT pg_advisory_lock(hashtextextended('objstore stranded changes', 0))"
 
 
 class Origin(Enum):
@@ -67,17 +69,15 @@ class Origin(Enum):
     STANDBY = auto()
     # Its last commits were probably never answered.
     PRIMARY = auto()
-    # Either, before a recovery. It may have gone on serving after that began.
-    FORMER_EPOCH = auto()
 
 
 class Difference(NamedTuple):
     needs_merge: bool
     # Whether a database without the changes could allow a request that it should refuse.
     restricts: bool = False
-    # The ids of the copy's versions that clients have since deleted or written again.
+    # The ids of the copy's versions that it has replaced itself, or clients have written again.
     superseded: frozenset[str] = frozenset()
-    # Those that clients have replaced with other content, and that are kept under another key.
+    # Those whose key clients have since deleted or overwritten. They are kept under another key.
     displaced: frozenset[str] = frozenset()
 
 
@@ -91,51 +91,77 @@ class _Change(NamedTuple):
 def compare(
     standby: Connection, primary: Connection, origin: Origin, *, is_awaited: bool = False
 ) -> Difference:
-    """Which of the copy's last changes the primary lacks."""
-    if not (rows := standby.execute(_LATEST, [MOST_CHANGES]).fetchall()):
-        return Difference(False)
-    xids, ids, times = map(list, zip(*rows, strict=True))
-    theirs = {"xids": xids, "ids": ids, "times": times}
-    found = primary.execute(_LACKING, theirs | {"days": KEEP_DAYS}).fetchall()
-    lacking = [(xid, row) for xid, row, is_recent in found if is_recent or is_awaited]
-    if origin is Origin.FORMER_EPOCH:
-        missing = [(xid, row) for xid, row, _ in found]
-        shared = {(xid, row) for xid, row, _ in rows} - set(missing)
-        lacking = _beyond_recovery(missing, shared, _position(standby, primary)[1])
-    if not lacking:
-        return Difference(False)
-    chosen = list(map(list, zip(*lacking, strict=True)))
-    changes = [_Change(*row) for row in standby.execute(_OF_CLIENTS, chosen)]
-    restricts = any(map(_may_restrict, changes))
-    if origin is Origin.FORMER_EPOCH:
-        return Difference(bool(changes) or len(lacking) == MOST_CHANGES, restricts)
+    """Which of the last changes of a member's copy the primary lacks."""
+    theirs, missing = _missing(standby, primary)
+    lacking = [place for place, is_recent in missing.items() if is_recent or is_awaited]
+    changes = _of_clients(standby, lacking)
     unversioned = [one for one in changes if one.kind in _OF_VERSIONS and one.body.get("is_null")]
-    keys = {
-        "buckets": [one.bucket for one in unversioned],
-        "keys": [one.key for one in unversioned],
-    }
-    found = primary.execute(
-        _LAST_OWN_CHANGE, theirs | keys | {"xid": xids[-1], "id": ids[-1]}
-    ).fetchall()
-    later = {(one.bucket, one.key): one for one in map(_Change._make, found)}
+    later: dict[tuple[str, str], list[_Change]] = {}
+    if unversioned:
+        buckets, keys = zip(*{(one.bucket, one.key) for one in unversioned}, strict=True)
+        wanted = {"buckets": list(buckets), "keys": list(keys)}
+        oldest = {"xid": theirs["xids"][-1], "id": theirs["ids"][-1]}
+        for own in map(_Change._make, primary.execute(_OWN_CHANGES, theirs | wanted | oldest)):
+            later.setdefault((own.bucket, own.key), []).append(own)
     superseded, displaced = _overwritten(unversioned, later, origin)
     obsolete = sum(
-        one in unversioned and (one.bucket, one.key) in later
+        bool(one.body.get("is_null")) and (one.bucket, one.key) in later
         if one.kind == "delete"
         else _is_about(one.kind, one.body, superseded)
         for one in changes
     )
     needs_merge = obsolete < len(changes) or len(lacking) == MOST_CHANGES
-    return Difference(needs_merge, restricts, superseded, displaced)
+    return Difference(needs_merge, any(map(_may_restrict, changes)), superseded, displaced)
 
 
-def _beyond_recovery(
-    missing: list[tuple[str, int]], shared: set[tuple[str, int]], position: int
-) -> list[tuple[str, int]]:
-    """A rebuild, a restore and a merge record how far they knew a history, but not its changes."""
-    if any(int(xid) >= position for xid, _ in shared):
-        return missing
-    return [(xid, row) for xid, row in missing if int(xid) > position]
+def compare_former(copy: Connection, primary: Connection, *, has_journaled: bool) -> Difference:
+    """The same for a copy from before a recovery, which may have gone on serving after that.
+
+    `has_journaled` if the journal may end with what an earlier attempt has taken from this copy.
+    """
+    theirs, missing = _missing(copy, primary)
+    lacking, position = list(missing), _position(copy, primary)[1]
+    places = (Place(int(xid), row) for xid, row in zip(theirs["xids"], theirs["ids"], strict=True))
+    if lacking and not any(one.xid >= position and one not in missing for one in places):
+        # A recovery has no rows for the changes that it took from the journal, or took back. Its
+        # position alone is no evidence, because it also accepts marks beyond the journal.
+        unjournaled = _unjournaled(copy, lacking, has_journaled)
+        lacking = [one for one in missing if one.xid > position or one in unjournaled]
+    changes = _of_clients(copy, lacking)
+    needs_merge = bool(changes) or len(lacking) == MOST_CHANGES
+    return Difference(needs_merge, any(map(_may_restrict, changes)))
+
+
+def _missing(
+    standby: Connection, primary: Connection
+) -> tuple[dict[str, list[Any]], dict[Place, bool]]:
+    """The copy's last changes, and whether each that the primary has no row for is recent."""
+    rows = standby.execute(_LATEST, [MOST_CHANGES]).fetchall()
+    theirs = {name: [row[at] for row in rows] for at, name in enumerate(("xids", "ids", "times"))}
+    found = primary.execute(_LACKING, theirs | {"days": KEEP_DAYS})
+    return theirs, {Place(int(xid), row): is_recent for xid, row, is_recent in found}
+
+
+def _of_clients(standby: Connection, places: list[Place]) -> list[_Change]:
+    chosen = [[str(one.xid) for one in places], [one.id for one in places]]
+    return [_Change(*row) for row in standby.execute(_OF_CLIENTS, chosen)]
+
+
+def _unjournaled(copy: Connection, places: list[Place], has_journaled: bool) -> set[Place]:
+    """Those that the copy's journal lacks. None do if later snapshots have replaced its own."""
+    [(state,)] = copy.execute("SELECT journal_baseline()")
+    if state is None:
+        return set(places)
+    recent = {one for one in places if one > Place(int(state["xid"]), state["id"])}
+    if has_journaled:
+        return recent
+    source = sources.Nodes(storage().stores)
+    if not (numbers := {name.number for name in source.list()}):
+        raise JournalUnreachable("No drive with the journal answers.")
+    if state["snapshot"] not in numbers:
+        return set()
+    ids = journal_tail.read(copy, source, state).ids
+    return {one for one in recent if one.id not in ids}
 
 
 def _position(standby: Connection, primary: Connection) -> tuple[UUID, int]:
@@ -150,10 +176,11 @@ def _may_restrict(change: _Change) -> bool:
 
 
 def _overwritten(
-    changes: list[_Change], later: Mapping[tuple[str, str], _Change], origin: Origin
+    changes: list[_Change], later: Mapping[tuple[str, str], list[_Change]], origin: Origin
 ) -> tuple[frozenset[str], frozenset[str]]:
     """The superseded and the displaced versions. These changes precede the primary's own.
 
+    Content that the primary never had is kept even after a delete, which may be half of a move.
     A standby's write that was replaced is neither, so the merge reports it as a conflict.
     """
     last = {(one.bucket, one.key): one for one in changes if one.kind in (*_WRITES, "delete")}
@@ -161,12 +188,12 @@ def _overwritten(
     for one in changes:
         if one.kind not in _WRITES or not (own := later.get((one.bucket, one.key))):
             continue
-        if own.kind == "delete":
-            superseded.add(one.body["id"])
-        elif origin is Origin.PRIMARY:
-            is_repeated = all(one.body.get(name) == own.body.get(name) for name in ("etag", "size"))
-            is_current = last[one.bucket, one.key] is one and "marker" not in (one.kind, own.kind)
-            (displaced if is_current and not is_repeated else superseded).add(one.body["id"])
+        if origin is Origin.STANDBY and own[-1].kind != "delete":
+            continue
+        content = {name: one.body.get(name) for name in ("etag", "size")}
+        is_repeated = any(other.kind != "marker" and other.body == content for other in own)
+        is_current = last[one.bucket, one.key] is one and one.kind != "marker"
+        (displaced if is_current and not is_repeated else superseded).add(one.body["id"])
     return frozenset(superseded), frozenset(displaced)
 
 
@@ -179,25 +206,24 @@ def journal(standby: Connection, primary: Connection, difference: Difference) ->
 
     Raises `JournalUnusable` if the drives no longer have the standby's journal.
     """
+    primary.execute(_TAKE_TURN)
     here = storage()
     source = sources.Nodes(here.stores)
     baseline = Baseline(standby, source, lambda: None)
     for _ in chain(baseline.rows(), baseline.changes()):
         pass  # marks that no merge could follow would stop the store
     [(state,)] = standby.execute("SELECT journal_baseline()")
-    lineage, number = UUID(state["lineage"]), state["number"]
-    last = read = max(Place(int(state["xid"]), state["id"]), _end_of_files(source, lineage, number))
-    limits = {"most": MOST_CHANGES, "horizon": _NO_HORIZON}
-    while changes := standby.execute(queries.CHANGES, read._asdict() | limits).fetchall():
-        read = Place(*changes[-1][:2])
-        edited = ((xid, row, _edited(payload, difference)) for xid, row, payload in changes)
-        if kept := [one for one in edited if one[2]]:
-            # A higher number could be above the primary's next snapshot, and would look like a gap.
-            header = JournalHeader(
-                kind="jrn", cluster=here.cluster, lineage=lineage, number=number, after=last
-            )
-            _write(here, header, kept)
-            last = Place(*kept[-1][:2])
+    lineage, tail = UUID(state["lineage"]), journal_tail.read(standby, source, state)
+    last, changes = tail.end, journal_tail.continuation(standby, state, tail)
+    edited = ((xid, row, _edited(payload, difference)) for xid, row, payload in changes)
+    kept = (one for one in edited if one[2])
+    while batch := list(islice(kept, MOST_CHANGES)):
+        # A higher number could be above the primary's next snapshot, and would look like a gap.
+        header = JournalHeader(
+            kind="jrn", cluster=here.cluster, lineage=lineage, number=state["number"], after=last
+        )
+        _write(here, header, batch)
+        last = Place(*batch[-1][:2])
     history, known = _position(standby, primary)
     position = max(last.xid, known + 1)
     mark = Mark(history=history, position=position, lineage=lineage, journaled=last.xid)
@@ -220,39 +246,11 @@ def _edited(payload: str, difference: Difference) -> str:
     if _is_about(entry["kind"], entry["body"], difference.superseded):
         return ""
     if _is_about(entry["kind"], entry["body"], difference.displaced):
+        for fields in (entry["body"], entry["body"].get("set", {})):
+            fields.pop("acl", None)  # the client may have meant to end access to it
         key = recovered_keys.name(entry["key"], UUID(entry["body"]["id"]))
         return json.dumps(entry | {"key": key})
     return payload
-
-
-def _end_of_files(source: sources.Nodes, lineage: UUID, first_number: int) -> Place:
-    """The journal may reach beyond the standby's record of it."""
-    found, end = source.list(), Place(0, 0)
-    names = sorted(one for one in found if one.kind == "jrn" and one.number >= first_number)
-    for _, rivals in groupby(names, key=lambda one: one.number):
-        ends = [one for name in rivals if (one := _end_of(source, name, found[name], lineage))]
-        if not ends:
-            break
-        end = max(end, *ends)
-    return end
-
-
-def _end_of(
-    source: sources.Nodes, name: JournalName, drives: set[int], lineage: UUID
-) -> Place | None:
-    """None for a file of another lineage, and for one without an intact copy."""
-    is_unreachable = False
-    for drive in drives:
-        try:
-            read = list(sources.entries(source, name, drive))
-        except files.TROUBLE as error:
-            is_unreachable = is_unreachable or not isinstance(error, sources.BAD_COPY)
-            continue
-        header, entry = read[-1]
-        return Place(entry.xid, entry.id) if header.lineage == lineage else None
-    if is_unreachable:
-        raise JournalUnreachable(f"The journal file {name} cannot be read.")
-    return None
 
 
 def _write(here: Storage, header: JournalHeader, changes: list[tuple[int, int, str]]) -> None:

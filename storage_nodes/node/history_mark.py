@@ -19,6 +19,8 @@ from storage_nodes.node.disk import Disk, OwnedFd
 FILE = "history.json"
 VERSION = 1
 PERMISSION_S = 60.0
+# The position in a mark for commits that cannot be read. Only an operator gives them up.
+UNREADABLE = -1
 _REREAD_EVERY_S = 3600.0
 _DRAFT = f"{FILE}.new"
 _MAX_BYTES = 4096

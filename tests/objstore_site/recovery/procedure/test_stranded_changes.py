@@ -1,10 +1,12 @@
 """The original stands for a standby, and the copy for a primary that has lost its last changes."""
 
+import msgspec
 import psycopg
 import pytest
 
 from objstore_core.django_helpers import statements
 from objstore_core.tenants import credentials
+from objstore_site.failover import pending_mark
 from objstore_site.recovery import procedure, stranded_changes
 from objstore_site.recovery.stranded_changes import Difference, Origin
 from storage_nodes.cluster import holds
@@ -99,22 +101,79 @@ def test_what_clients_did_later_stands(source, copy, marks, origin):
     merge(source, origin)
 
     found = [(key.partition("-")[0], size) for key, size in copy.versions()]
-    assert found == [("rewritten", 3), ("rewritten.recovered", 2), ("untouched", 2)]
+    kept = [("deleted.recovered", 2), ("rewritten.recovered", 2)]
+    assert found == sorted([("rewritten", 3), *kept, ("untouched", 2)])
     is_closed = bool(copy.sql("SELECT 1 FROM bucket_document WHERE kind = 'conflict'"))
     assert is_closed == (origin is Origin.STANDBY)
 
 
-def test_a_copy_from_before_a_recovery_counts_only_beyond_what_that_knew(source, copy):
+@pytest.mark.parametrize(
+    ("ahead", "is_in_journal", "has_journaled", "expected"),
+    [
+        pytest.param(100, True, False, False, id="the recovery took it from the journal"),
+        pytest.param(100, False, False, True, id="it accepted a mark beyond the journal"),
+        pytest.param(100, True, True, True, id="an earlier attempt has journaled it"),
+        pytest.param(-1, True, False, True, id="the journal's end came after the recovery"),
+    ],
+)
+def test_a_copy_from_before_a_recovery_counts_beyond_what_that_had(
+    source, copy, ahead, is_in_journal, has_journaled, expected
+):
+    bucket = source.bucket("")
+    copy.fork()
+    [state] = statements.rows("SELECT number, xid::text, id FROM journal_state")
+    source.do(bucket, "put", "key", b"a")
+    if is_in_journal:
+        copy_changes()
+    statements.changed("UPDATE journal_state SET (number, xid, id) = (%s, %s::xid8, %s)", *state)
+    statements.changed("UPDATE change SET at = at - interval '9 days'")
+    [(last,)] = statements.rows("SELECT xid::text::bigint FROM change WHERE key = 'key'")
+    copy.sql("DELETE FROM change")
+    copy.sql(f"UPDATE database_history SET position = {last + ahead}")
+
+    difference = compare(source, stranded_changes.compare_former, has_journaled=has_journaled)
+
+    assert difference.needs_merge is expected
+
+
+def test_a_longer_copy_adds_a_commit_that_a_shorter_one_has_journaled_past(source, copy, marks):
+    bucket = source.bucket("")
+    copy.fork()
+    for key in ("slow", "fast"):
+        source.do(bucket, "put", key, b"a")
+    [(slow,)] = statements.rows("SELECT body ->> 'id' FROM change WHERE key = 'slow'")
+    compare(source, stranded_changes.journal, Difference(True, superseded=frozenset([slow])))
+
+    compare(source, stranded_changes.journal, Difference(True))
+    written = files(source.storage)
+    merge(source, Origin.STANDBY)
+
+    assert files(source.storage) == written
+    assert copy.versions() == [("fast", 1), ("slow", 1)]
+
+
+def test_only_an_operator_gives_up_commits_that_cannot_be_read(source, copy):
+    source.bucket("")
+    copy.fork()
+    paths = list(spill(source.storage, source.below / "drives").values())
+    (paths[0] / "history.json").write_bytes(msgspec.json.encode(pending_mark.unmergeable().mark))
+    directories = open_all(paths)[0]
+
+    for cause, is_held in ((procedure.AUTOMATIC, True), (procedure.RECONCILE, False)):
+        with psycopg.connect(source.target, autocommit=True) as connection:
+            procedure.run(connection, directories, procedure.Plan(cause=cause))
+        assert copy.column("SELECT history_is_in_doubt()") == [is_held]
+
+
+def test_a_write_that_was_repeated_and_then_deleted_needs_no_merge(source, copy):
     bucket = source.bucket("")
     copy.fork()
     source.do(bucket, "put", "key", b"a")
-    statements.changed("UPDATE change SET at = at - interval '9 days'")
-    copy.sql("DELETE FROM change")
-    [(last,)] = statements.rows("SELECT xid::text::bigint FROM change WHERE key = 'key'")
+    with copy.in_copy(bucket) as here:
+        source.do(here, "put", "key", b"a")
+        source.do(here, "delete", "key")
 
-    for position, expected in ((last - 1, True), (last + 100, False)):
-        copy.sql(f"UPDATE database_history SET position = {position}")
-        assert needs_merge(source, Origin.FORMER_EPOCH) is expected
+    assert not needs_merge(source)
 
 
 @pytest.mark.parametrize("request_", [("put", "key", b"ab"), ("delete", "key")])
@@ -141,7 +200,7 @@ def test_the_expiry_of_an_older_object_supersedes_nothing(source, copy):
 
     copy.sql("""UPDATE change SET context = '["lifecycle"]' WHERE kind = 'delete'""")
 
-    assert needs_merge(source)
+    assert compare(source, stranded_changes.compare, Origin.STANDBY) == Difference(True)
 
 
 def test_a_shared_change_beyond_the_compared_ones_supersedes_nothing(source, copy, monkeypatch):

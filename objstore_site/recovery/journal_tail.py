@@ -1,0 +1,88 @@
+"""What the drives have of a copy's journal beyond its own record, and what the copy can add.
+
+`state` is the result of `journal_baseline()` on that copy.
+"""
+
+from __future__ import annotations
+
+import heapq
+from collections.abc import Iterator
+from itertools import groupby
+from typing import Any, NamedTuple
+from uuid import UUID
+
+from objstore_core.base.db.conninfo import Connection
+from storage_nodes.formats.shard_name import JournalName
+from storage_nodes.journal import files, queries
+from storage_nodes.journal.checking import sources
+from storage_nodes.journal.checking.findings import JournalUnreachable
+from storage_nodes.journal.format import Place
+from workers.handlers.journaling.journal import MOST_CHANGES
+
+# A change's transaction id, its own id, and its payload.
+Change = tuple[int, int, str]
+
+# Transactions that are open on the copy never end there, so they hold no change back.
+_NO_HORIZON = str((1 << 63) - 1)
+_IDS_AFTER = "SELECT id FROM change WHERE (xid, id) > (%s::xid8, %s)"
+
+
+class Tail(NamedTuple):
+    end: Place
+    # Which of the copy's changes after its record the files have.
+    ids: set[int]
+
+
+def read(copy: Connection, source: sources.Nodes, state: dict[str, Any]) -> Tail:
+    """Raises `JournalUnreachable` if a file is on no drive that answers."""
+    wanted = {row[0] for row in copy.execute(_IDS_AFTER, [str(state["xid"]), state["id"]])}
+    found, lineage = source.list(), UUID(state["lineage"])
+    end, ids = Place(int(state["xid"]), state["id"]), set[int]()
+    names = sorted(one for one in found if one.kind == "jrn" and one.number >= state["number"])
+    for _, rivals in groupby(names, key=lambda one: one.number):
+        places = [one for name in rivals for one in _places(source, name, found[name], lineage)]
+        if not places:
+            break
+        end = max(end, *places)
+        ids |= wanted.intersection(one.id for one in places)
+    return Tail(end, ids)
+
+
+def continuation(copy: Connection, state: dict[str, Any], tail: Tail) -> Iterator[Change]:
+    """The copy's changes that the files lack, in the journal's order.
+
+    A shorter copy may have taken the files past a transaction that had not yet committed there.
+    Its changes get the next transaction id.
+    """
+    late = []
+    for xid, row, payload in _changes(copy, Place(int(state["xid"]), state["id"])):
+        if Place(xid, row) > tail.end:
+            break
+        if row not in tail.ids:
+            late.append((tail.end.xid + 1, row, payload))
+    following = (one for one in _changes(copy, tail.end) if one[1] not in tail.ids)
+    return heapq.merge(sorted(late), following)
+
+
+def _changes(copy: Connection, after: Place) -> Iterator[Change]:
+    limits = {"most": MOST_CHANGES, "horizon": _NO_HORIZON}
+    while page := copy.execute(queries.CHANGES, after._asdict() | limits).fetchall():
+        yield from page
+        after = Place(*page[-1][:2])
+
+
+def _places(
+    source: sources.Nodes, name: JournalName, drives: set[int], lineage: UUID
+) -> list[Place]:
+    """Empty for a file of another lineage, and for one without an intact copy."""
+    is_unreachable = False
+    for drive in drives:
+        try:
+            entries = list(sources.entries(source, name, drive))
+        except files.TROUBLE as error:
+            is_unreachable = is_unreachable or not isinstance(error, sources.BAD_COPY)
+            continue
+        return [Place(one.xid, one.id) for header, one in entries if header.lineage == lineage]
+    if is_unreachable:
+        raise JournalUnreachable(f"The journal file {name} cannot be read.")
+    return []
