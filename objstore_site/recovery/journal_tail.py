@@ -6,7 +6,7 @@
 from __future__ import annotations
 
 import heapq
-from collections.abc import Iterator
+from collections.abc import Iterable, Iterator
 from itertools import groupby
 from typing import Any, NamedTuple
 from uuid import UUID
@@ -17,6 +17,7 @@ from storage_nodes.journal import files, queries
 from storage_nodes.journal.checking import sources
 from storage_nodes.journal.checking.findings import JournalUnreachable
 from storage_nodes.journal.format import Place
+from storage_nodes.journal.rebuild.history import Visible
 from workers.handlers.journaling.journal import MOST_CHANGES
 
 # A change's transaction id, its own id, and its payload.
@@ -38,30 +39,45 @@ def read(copy: Connection, source: sources.Nodes, state: dict[str, Any]) -> Tail
     wanted = {row[0] for row in copy.execute(_IDS_AFTER, [str(state["xid"]), state["id"]])}
     found, lineage = source.list(), UUID(state["lineage"])
     end, ids = Place(int(state["xid"]), state["id"]), set[int]()
-    names = sorted(one for one in found if one.kind == "jrn" and one.number >= state["number"])
-    for _, rivals in groupby(names, key=lambda one: one.number):
+    # A shorter copy has continued the journal under its own, lower number.
+    names = sorted(one for one in found if one.kind == "jrn" and one.number >= state["snapshot"])
+    for number, rivals in groupby(names, key=lambda one: one.number):
         places = [one for name in rivals for one in _places(source, name, found[name], lineage)]
-        if not places:
+        if not places and number > state["number"]:
             break
-        end = max(end, *places)
+        end = max([end, *places])
         ids |= wanted.intersection(one.id for one in places)
     return Tail(end, ids)
 
 
-def continuation(copy: Connection, state: dict[str, Any], tail: Tail) -> Iterator[Change]:
+def continuation(
+    copy: Connection, state: dict[str, Any], tail: Tail, snapshot: Visible
+) -> Iterator[Change]:
     """The copy's changes that the files lack, in the journal's order.
 
     A shorter copy may have taken the files past a transaction that had not yet committed there.
-    Its changes get the next transaction id.
+    Its changes get a later transaction id, which the snapshot does not claim to contain.
     """
-    late = []
+    late, later_xid = [], max(tail.end.xid + 1, snapshot.xmax)
     for xid, row, payload in _changes(copy, Place(int(state["xid"]), state["id"])):
         if Place(xid, row) > tail.end:
             break
-        if row not in tail.ids:
-            late.append((tail.end.xid + 1, row, payload))
+        if row not in tail.ids and not snapshot.sees(xid):
+            late.append((later_xid, row, payload))
     following = (one for one in _changes(copy, tail.end) if one[1] not in tail.ids)
     return heapq.merge(sorted(late), following)
+
+
+def batches(changes: Iterable[Change]) -> Iterator[list[Change]]:
+    """The contents of files, each of which has only whole transactions."""
+    batch: list[Change] = []
+    for _, transaction in groupby(changes, key=lambda one: one[0]):
+        batch += transaction
+        if len(batch) >= MOST_CHANGES:
+            yield batch
+            batch = []
+    if batch:
+        yield batch
 
 
 def _changes(copy: Connection, after: Place) -> Iterator[Change]:

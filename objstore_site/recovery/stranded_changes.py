@@ -8,7 +8,7 @@ from __future__ import annotations
 import json
 from collections.abc import Collection, Mapping
 from enum import Enum, auto
-from itertools import chain, islice
+from itertools import chain
 from typing import Any, NamedTuple
 from uuid import UUID
 
@@ -26,6 +26,7 @@ from storage_nodes.journal.checking import sources
 from storage_nodes.journal.checking.baseline import Baseline
 from storage_nodes.journal.checking.findings import JournalUnreachable
 from storage_nodes.journal.format import Encoder, Entry, JournalHeader, Place
+from storage_nodes.journal.rebuild.history import Visible
 from storage_nodes.node.history_mark import Mark
 from workers.handlers.journaling.journal import KEEP_DAYS, MOST_CHANGES
 from workers.helpers.storage import Storage, run, storage
@@ -36,6 +37,10 @@ _THEIRS = "unnest(%(xids)s::text[], %(ids)s::bigint[], %(times)s::timestamptz[])
 _LACKING = f"""
 SELECT xid, id, t.at > now() - make_interval(days => %(days)s) FROM {_THEIRS}
  WHERE NOT EXISTS (SELECT FROM change c WHERE (c.xid, c.id, c.at) = (t.xid::xid8, t.id, t.at))
+"""
+_KNOWN_DRIVES = """
+SELECT id FROM drive d WHERE state <> 'removed' AND NOT EXISTS (
+    SELECT FROM drive_coverage WHERE drive_id = d.id AND journal_number IS NOT NULL)
 """
 _HISTORY = "SELECT id FROM database_history WHERE is_current"
 _POSITION = "SELECT position FROM database_history WHERE id = %s"
@@ -52,7 +57,8 @@ _OWN_CHANGES = f"""
 SELECT kind, bucket_id::text, key,
        jsonb_build_object('etag', body -> 'etag', 'size', body -> 'size') FROM change c
   JOIN unnest(%(buckets)s::uuid[], %(keys)s::text[]) k (bucket_id, key) USING (bucket_id, key)
- WHERE (c.xid, c.id) > (%(xid)s::xid8, %(id)s) AND kind IN ('put', 'complete', 'marker', 'delete')
+ WHERE ((c.xid, c.id) > (%(xid)s::xid8, %(id)s) OR c.at > %(newest)s)
+   AND kind IN ('put', 'complete', 'marker', 'delete')
    AND (body -> 'is_null')::boolean AND context ->> 0 IS DISTINCT FROM 'lifecycle'
    AND NOT EXISTS (SELECT FROM {_THEIRS} WHERE (c.xid, c.id, c.at) = (t.xid::xid8, t.id, t.at))
  ORDER BY seq
@@ -87,6 +93,10 @@ class _Change(NamedTuple):
     key: str
     body: dict[str, Any]
 
+    @property
+    def is_of_null_version(self) -> bool:
+        return self.kind in _OF_VERSIONS and bool(self.body.get("is_null"))
+
 
 def compare(
     standby: Connection, primary: Connection, origin: Origin, *, is_awaited: bool = False
@@ -94,28 +104,11 @@ def compare(
     """Which of the last changes of a member's copy the primary lacks."""
     theirs, missing = _missing(standby, primary)
     lacking = [place for place, is_recent in missing.items() if is_recent or is_awaited]
-    changes = _of_clients(standby, lacking)
-    unversioned = [one for one in changes if one.kind in _OF_VERSIONS and one.body.get("is_null")]
-    later: dict[tuple[str, str], list[_Change]] = {}
-    if unversioned:
-        buckets, keys = zip(*{(one.bucket, one.key) for one in unversioned}, strict=True)
-        wanted = {"buckets": list(buckets), "keys": list(keys)}
-        oldest = {"xid": theirs["xids"][-1], "id": theirs["ids"][-1]}
-        for own in map(_Change._make, primary.execute(_OWN_CHANGES, theirs | wanted | oldest)):
-            later.setdefault((own.bucket, own.key), []).append(own)
-    superseded, displaced = _overwritten(unversioned, later, origin)
-    obsolete = sum(
-        bool(one.body.get("is_null")) and (one.bucket, one.key) in later
-        if one.kind == "delete"
-        else _is_about(one.kind, one.body, superseded)
-        for one in changes
-    )
-    needs_merge = obsolete < len(changes) or len(lacking) == MOST_CHANGES
-    return Difference(needs_merge, any(map(_may_restrict, changes)), superseded, displaced)
+    return _difference(standby, primary, origin, theirs, lacking, lacking)
 
 
 def compare_former(copy: Connection, primary: Connection, *, has_journaled: bool) -> Difference:
-    """The same for a copy from before a recovery, which may have gone on serving after that.
+    """The same for a copy from before a recovery.
 
     `has_journaled` if the journal may end with what an earlier attempt has taken from this copy.
     """
@@ -125,11 +118,41 @@ def compare_former(copy: Connection, primary: Connection, *, has_journaled: bool
     if lacking and not any(one.xid >= position and one not in missing for one in places):
         # A recovery has no rows for the changes that it took from the journal, or took back. Its
         # position alone is no evidence, because it also accepts marks beyond the journal.
-        unjournaled = _unjournaled(copy, lacking, has_journaled)
+        unjournaled = _unjournaled(copy, primary, lacking, has_journaled)
         lacking = [one for one in missing if one.xid > position or one in unjournaled]
-    changes = _of_clients(copy, lacking)
-    needs_merge = bool(changes) or len(lacking) == MOST_CHANGES
-    return Difference(needs_merge, any(map(_may_restrict, changes)))
+    # The merge goes by that position too, and would not keep a replaced write below it.
+    return _difference(copy, primary, Origin.PRIMARY, theirs, list(missing), lacking)
+
+
+def _difference(
+    standby: Connection,
+    primary: Connection,
+    origin: Origin,
+    theirs: dict[str, list[Any]],
+    missing: list[Place],
+    lacking: list[Place],
+) -> Difference:
+    """`lacking` are those of the `missing` changes that the primary may never have had."""
+    if not lacking:
+        return Difference(False)
+    unversioned = [one for one in _of_clients(standby, missing) if one.is_of_null_version]
+    later: dict[tuple[str, str], list[_Change]] = {}
+    if unversioned:
+        buckets, keys = zip(*{(one.bucket, one.key) for one in unversioned}, strict=True)
+        wanted = {"buckets": list(buckets), "keys": list(keys), "newest": max(theirs["times"])}
+        oldest = {"xid": theirs["xids"][-1], "id": theirs["ids"][-1]}
+        for own in map(_Change._make, primary.execute(_OWN_CHANGES, theirs | wanted | oldest)):
+            later.setdefault((own.bucket, own.key), []).append(own)
+    superseded, displaced = _overwritten(unversioned, later, origin)
+    changes = _of_clients(standby, lacking)
+    obsolete = sum(
+        one.is_of_null_version and (one.bucket, one.key) in later
+        if one.kind == "delete"
+        else _is_about(one.kind, one.body, superseded)
+        for one in changes
+    )
+    needs_merge = obsolete < len(changes) or len(lacking) == MOST_CHANGES
+    return Difference(needs_merge, any(map(_may_restrict, changes)), superseded, displaced)
 
 
 def _missing(
@@ -147,7 +170,9 @@ def _of_clients(standby: Connection, places: list[Place]) -> list[_Change]:
     return [_Change(*row) for row in standby.execute(_OF_CLIENTS, chosen)]
 
 
-def _unjournaled(copy: Connection, places: list[Place], has_journaled: bool) -> set[Place]:
+def _unjournaled(
+    copy: Connection, primary: Connection, places: list[Place], has_journaled: bool
+) -> set[Place]:
     """Those that the copy's journal lacks. None do if later snapshots have replaced its own."""
     [(state,)] = copy.execute("SELECT journal_baseline()")
     if state is None:
@@ -155,12 +180,12 @@ def _unjournaled(copy: Connection, places: list[Place], has_journaled: bool) -> 
     recent = {one for one in places if one > Place(int(state["xid"]), state["id"])}
     if has_journaled:
         return recent
-    source = sources.Nodes(storage().stores)
-    if not (numbers := {name.number for name in source.list()}):
-        raise JournalUnreachable("No drive with the journal answers.")
-    if state["snapshot"] not in numbers:
+    stores, silent = storage().stores, set[int]()
+    if state["snapshot"] not in {name.number for name in run(files.listed(stores, silent))}:
+        if {row[0] for row in primary.execute(_KNOWN_DRIVES)} - (stores.keys() - silent):
+            raise JournalUnreachable("A drive that may have this copy's journal does not answer.")
         return set()
-    ids = journal_tail.read(copy, source, state).ids
+    ids = journal_tail.read(copy, sources.Nodes(stores), state).ids
     return {one for one in recent if one.id not in ids}
 
 
@@ -214,10 +239,10 @@ def journal(standby: Connection, primary: Connection, difference: Difference) ->
         pass  # marks that no merge could follow would stop the store
     [(state,)] = standby.execute("SELECT journal_baseline()")
     lineage, tail = UUID(state["lineage"]), journal_tail.read(standby, source, state)
-    last, changes = tail.end, journal_tail.continuation(standby, state, tail)
+    last, snapshot = tail.end, Visible.parse(baseline.about["visible"])
+    changes = journal_tail.continuation(standby, state, tail, snapshot)
     edited = ((xid, row, _edited(payload, difference)) for xid, row, payload in changes)
-    kept = (one for one in edited if one[2])
-    while batch := list(islice(kept, MOST_CHANGES)):
+    for batch in journal_tail.batches(one for one in edited if one[2]):
         # A higher number could be above the primary's next snapshot, and would look like a gap.
         header = JournalHeader(
             kind="jrn", cluster=here.cluster, lineage=lineage, number=state["number"], after=last

@@ -32,7 +32,12 @@ _COMPARE = "SELECT history_compare(%s)"
 _COVERS = "SELECT history_covers(%s)"
 # A request fails if the mark has changed meanwhile, and the next round reads the marks back.
 _MARKING_ROUNDS = 4
-_NODES_UP = "SELECT name, address FROM node WHERE state <> 'down'"
+# `mark_ahead` takes the first drives, and spares those that are in doubt for a reason of their own.
+_NODES_UP = """
+SELECT name, address FROM node n WHERE state <> 'down'
+ ORDER BY EXISTS (SELECT FROM drive d JOIN drive_coverage c ON c.drive_id = d.id
+                   WHERE d.node_id = n.id AND c.state <> 'covered'), id
+"""
 _LAST_REQUEST_TIMEOUT_S = 2.0
 
 

@@ -383,3 +383,26 @@ def test_an_awaited_standby_replaces_the_only_other_one(cluster):
 
     cluster.client(late).put_object(Bucket="photos", Key="later", Body=b"later")
     assert read(cluster, late, "before") == b"before"
+
+
+def test_commits_that_a_recovery_knew_only_from_the_marks_come_back(cluster):
+    primary = cluster.settled()
+    lagging, confirming = (host for host in cluster.hosts if host is not primary)
+    for host in cluster.hosts:
+        workers = [pid for pid, role in processes.of_home(host.home).items() if role == "worker"]
+        send(signal.SIGSTOP, map(psutil.Process, workers))  # the journal stands still
+    stall(lagging)
+    cluster.client(primary).put_object(Bucket="photos", Key="acknowledged", Body=b"acknowledged")
+    primary.sql("UPDATE tenant SET email = 'changed@example.com'")  # counts as an access rule
+    time.sleep(5)  # the marks advance
+    cut_power(cluster)
+    lagging.start(wait=False)
+    wait_for(lambda: lagging.view, "its agent")
+    lagging.manage("cluster", "recover", "--from", "standby", "--yes")
+    wait_for(lambda: read(cluster, lagging, "before"), "the recovery", within_s=120)
+
+    for host in (confirming, primary):
+        host.start(wait=False)
+
+    wait_for_merge(cluster, lagging)
+    assert lagging.sql("SELECT email FROM tenant") == [("changed@example.com",)]

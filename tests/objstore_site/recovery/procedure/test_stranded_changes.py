@@ -7,10 +7,11 @@ import pytest
 from objstore_core.django_helpers import statements
 from objstore_core.tenants import credentials
 from objstore_site.failover import pending_mark
-from objstore_site.recovery import procedure, stranded_changes
+from objstore_site.recovery import journal_tail, procedure, stranded_changes
 from objstore_site.recovery.stranded_changes import Difference, Origin
 from storage_nodes.cluster import holds
-from storage_nodes.journal.checking.findings import JournalUnusable
+from storage_nodes.journal.checking.findings import JournalUnreachable, JournalUnusable
+from storage_nodes.journal.format import Place
 from storage_nodes.journal.rebuild import history
 from storage_nodes.journal.rebuild.directories import open_all
 from tests.support.journals import copy_changes, files, settle
@@ -55,11 +56,9 @@ def test_its_writes_and_revocations_are_merged(source, copy, marks, is_partly_jo
     assert not needs_merge(source)
     source.do(bucket, "put", "first", b"a")
     if is_partly_journaled:  # in a file that the standby has no record of
-        [state] = statements.rows("SELECT number, xid::text, id FROM journal_state")
+        state = journal_state()
         copy_changes()
-        statements.changed(
-            "UPDATE journal_state SET (number, xid, id) = (%s, %s::xid8, %s)", *state
-        )
+        set_journal_state(state)
     source.do(bucket, "put", "last", b"abc")
     assert compare(source, stranded_changes.compare, Origin.STANDBY) == Difference(True)
     credentials.disable(bucket.access_key)
@@ -121,11 +120,11 @@ def test_a_copy_from_before_a_recovery_counts_beyond_what_that_had(
 ):
     bucket = source.bucket("")
     copy.fork()
-    [state] = statements.rows("SELECT number, xid::text, id FROM journal_state")
+    state = journal_state()
     source.do(bucket, "put", "key", b"a")
     if is_in_journal:
         copy_changes()
-    statements.changed("UPDATE journal_state SET (number, xid, id) = (%s, %s::xid8, %s)", *state)
+    set_journal_state(state)
     statements.changed("UPDATE change SET at = at - interval '9 days'")
     [(last,)] = statements.rows("SELECT xid::text::bigint FROM change WHERE key = 'key'")
     copy.sql("DELETE FROM change")
@@ -136,20 +135,90 @@ def test_a_copy_from_before_a_recovery_counts_beyond_what_that_had(
     assert difference.needs_merge is expected
 
 
+def journal_state():
+    return statements.rows("SELECT number, xid::text, id FROM journal_state")[0]
+
+
+def set_journal_state(state):
+    statements.changed("UPDATE journal_state SET (number, xid, id) = (%s, %s::xid8, %s)", *state)
+
+
 def test_a_longer_copy_adds_a_commit_that_a_shorter_one_has_journaled_past(source, copy, marks):
     bucket = source.bucket("")
     copy.fork()
+    shorter = journal_state()
+    source.do(bucket, "put", "first", b"a")
+    copy_changes()
+    longer = journal_state()
     for key in ("slow", "fast"):
         source.do(bucket, "put", key, b"a")
     [(slow,)] = statements.rows("SELECT body ->> 'id' FROM change WHERE key = 'slow'")
+    set_journal_state(shorter)
     compare(source, stranded_changes.journal, Difference(True, superseded=frozenset([slow])))
+    set_journal_state(longer)
 
     compare(source, stranded_changes.journal, Difference(True))
     written = files(source.storage)
     merge(source, Origin.STANDBY)
 
     assert files(source.storage) == written
-    assert copy.versions() == [("fast", 1), ("slow", 1)]
+    assert copy.versions() == [("fast", 1), ("first", 1), ("slow", 1)]
+
+
+def test_a_late_commit_gets_a_transaction_id_that_the_snapshot_does_not_see(monkeypatch):
+    changes = [(10, 1, "in the snapshot"), (11, 2, "late"), (12, 3, "journaled"), (16, 4, "new")]
+    monkeypatch.setattr(
+        journal_tail, "_changes", lambda _, after: (one for one in changes if one[:2] > after)
+    )
+    tail, snapshot = journal_tail.Tail(Place(12, 3), {3}), history.Visible.parse("11:15:11")
+
+    found = journal_tail.continuation(None, {"xid": 9, "id": 0}, tail, snapshot)
+
+    assert list(found) == [(15, 2, "late"), (16, 4, "new")]
+
+
+def test_a_file_has_only_whole_transactions(monkeypatch):
+    monkeypatch.setattr(journal_tail, "MOST_CHANGES", 2)
+
+    found = journal_tail.batches((xid, 0, "") for xid in (1, 2, 2, 3))
+
+    assert [[one[0] for one in batch] for batch in found] == [[1, 2, 2], [3]]
+
+
+def test_a_former_copy_does_not_bring_back_what_another_has_left_out(source, copy, marks):
+    bucket = source.bucket("")
+    source.do(bucket, "put", "key", b"a")
+    copy.fork()
+    for body in (b"ab", b"abc"):
+        source.do(bucket, "put", "key", body)
+    with copy.in_copy(bucket) as here:
+        source.do(here, "delete", "key")
+    first = compare(source, stranded_changes.compare, Origin.STANDBY)
+    compare(source, stranded_changes.journal, first)
+    copy.sql("UPDATE database_history SET position = position + 1000")
+
+    second = compare(source, stranded_changes.compare_former, has_journaled=False)
+
+    assert second == first._replace(needs_merge=False)
+
+
+def test_a_journal_counts_as_replaced_only_if_the_recovered_drives_answer(source, copy):
+    bucket = source.bucket("")
+    copy.fork()
+    credentials.disable(bucket.access_key)
+    copy.sql("DELETE FROM change")
+    copy.sql("UPDATE database_history SET position = position + 1000")
+    statements.changed("UPDATE journal_state SET snapshot = snapshot - 1")
+    assert not compare(source, stranded_changes.compare_former, has_journaled=False).needs_merge
+
+    copy.sql(
+        "INSERT INTO drive SELECT (jsonb_populate_record("
+        "d, jsonb_build_object('id', 99, 'uuid', gen_random_uuid(), 'path', '/silent'))).*"
+        " FROM drive d LIMIT 1"
+    )
+
+    with pytest.raises(JournalUnreachable):
+        compare(source, stranded_changes.compare_former, has_journaled=False)
 
 
 def test_only_an_operator_gives_up_commits_that_cannot_be_read(source, copy):
