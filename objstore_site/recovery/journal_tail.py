@@ -6,6 +6,7 @@
 from __future__ import annotations
 
 import heapq
+import json
 from collections.abc import Iterable, Iterator
 from itertools import groupby
 from typing import Any, NamedTuple
@@ -16,7 +17,7 @@ from storage_nodes.formats.shard_name import JournalName
 from storage_nodes.journal import files, queries
 from storage_nodes.journal.checking import sources
 from storage_nodes.journal.checking.findings import JournalUnreachable
-from storage_nodes.journal.format import Place
+from storage_nodes.journal.format import Entry, Place
 from storage_nodes.journal.rebuild.history import Visible
 from workers.handlers.journaling.journal import MOST_CHANGES
 
@@ -25,29 +26,30 @@ Change = tuple[int, int, str]
 
 # Transactions that are open on the copy never end there, so they hold no change back.
 _NO_HORIZON = str((1 << 63) - 1)
+_UNUSED_XID = "SELECT pg_snapshot_xmax(pg_current_snapshot())::text::bigint"
 _IDS_AFTER = "SELECT id FROM change WHERE (xid, id) > (%s::xid8, %s)"
 
 
 class Tail(NamedTuple):
     end: Place
-    # Which of the copy's changes after its record the files have.
-    ids: set[int]
+    # The ids of the copy's changes after its record that the files have, each with its key there.
+    keys: dict[int, str | None]
 
 
 def read(copy: Connection, source: sources.Nodes, state: dict[str, Any]) -> Tail:
     """Raises `JournalUnreachable` if a file is on no drive that answers."""
     wanted = {row[0] for row in copy.execute(_IDS_AFTER, [str(state["xid"]), state["id"]])}
     found, lineage = source.list(), UUID(state["lineage"])
-    end, ids = Place(int(state["xid"]), state["id"]), set[int]()
+    end, keys = Place(int(state["xid"]), state["id"]), dict[int, str | None]()
     # A shorter copy has continued the journal under its own, lower number.
-    names = sorted(one for one in found if one.kind == "jrn" and one.number >= state["snapshot"])
+    names = sorted(one for one in found if one.kind == "jrn")
     for number, rivals in groupby(names, key=lambda one: one.number):
-        places = [one for name in rivals for one in _places(source, name, found[name], lineage)]
-        if not places and number > state["number"]:
+        entries = [one for name in rivals for one in _entries(source, name, found[name], lineage)]
+        if not entries and number > state["number"]:
             break
-        end = max([end, *places])
-        ids |= wanted.intersection(one.id for one in places)
-    return Tail(end, ids)
+        end = max([end, *(Place(one.xid, one.id) for one in entries)])
+        keys |= {one.id: json.loads(one.payload)["key"] for one in entries if one.id in wanted}
+    return Tail(end, keys)
 
 
 def continuation(
@@ -56,15 +58,16 @@ def continuation(
     """The copy's changes that the files lack, in the journal's order.
 
     A shorter copy may have taken the files past a transaction that had not yet committed there.
-    Its changes get a later transaction id, which the snapshot does not claim to contain.
+    Its changes get a later transaction id, which no snapshot without them claims to contain.
     """
-    late, later_xid = [], max(tail.end.xid + 1, snapshot.xmax)
+    [(unused_xid,)] = copy.execute(_UNUSED_XID)
+    late, later_xid = [], max(tail.end.xid + 1, unused_xid)
     for xid, row, payload in _changes(copy, Place(int(state["xid"]), state["id"])):
         if Place(xid, row) > tail.end:
             break
-        if row not in tail.ids and not snapshot.sees(xid):
+        if row not in tail.keys and not snapshot.sees(xid):
             late.append((later_xid, row, payload))
-    following = (one for one in _changes(copy, tail.end) if one[1] not in tail.ids)
+    following = (one for one in _changes(copy, tail.end) if one[1] not in tail.keys)
     return heapq.merge(sorted(late), following)
 
 
@@ -87,9 +90,9 @@ def _changes(copy: Connection, after: Place) -> Iterator[Change]:
         after = Place(*page[-1][:2])
 
 
-def _places(
+def _entries(
     source: sources.Nodes, name: JournalName, drives: set[int], lineage: UUID
-) -> list[Place]:
+) -> list[Entry]:
     """Empty for a file of another lineage, and for one without an intact copy."""
     is_unreachable = False
     for drive in drives:
@@ -98,7 +101,7 @@ def _places(
         except files.TROUBLE as error:
             is_unreachable = is_unreachable or not isinstance(error, sources.BAD_COPY)
             continue
-        return [Place(one.xid, one.id) for header, one in entries if header.lineage == lineage]
+        return [one for header, one in entries if header.lineage == lineage]
     if is_unreachable:
         raise JournalUnreachable(f"The journal file {name} cannot be read.")
     return []

@@ -46,7 +46,7 @@ _HISTORY = "SELECT id FROM database_history WHERE is_current"
 _POSITION = "SELECT position FROM database_history WHERE id = %s"
 # No client has asked for the others, so they are not worth the pause of a merge.
 _OF_CLIENTS = """
-SELECT kind, bucket_id::text, key, body FROM change c
+SELECT kind, bucket_id::text, key, body, c.xid::text::bigint, c.id FROM change c
   JOIN unnest(%s::text[], %s::bigint[]) t (xid, id) ON (c.xid, c.id) = (t.xid::xid8, t.id)
  WHERE kind NOT IN ('segment', 'move')
    AND coalesce(body ->> 'table', '') NOT IN ('daily_traffic', 'clock_state', 'event_checkpoint')
@@ -55,10 +55,9 @@ SELECT kind, bucket_id::text, key, body FROM change c
 # The changes that clients made to the null version of each key, on the primary alone.
 _OWN_CHANGES = f"""
 SELECT kind, bucket_id::text, key,
-       jsonb_build_object('etag', body -> 'etag', 'size', body -> 'size') FROM change c
+       jsonb_build_object('etag', body -> 'etag', 'size', body -> 'size'), 0, 0 FROM change c
   JOIN unnest(%(buckets)s::uuid[], %(keys)s::text[]) k (bucket_id, key) USING (bucket_id, key)
- WHERE ((c.xid, c.id) > (%(xid)s::xid8, %(id)s) OR c.at > %(newest)s)
-   AND kind IN ('put', 'complete', 'marker', 'delete')
+ WHERE (c.xid, c.id) > (%(xid)s::xid8, %(id)s) AND kind IN ('put', 'complete', 'marker', 'delete')
    AND (body -> 'is_null')::boolean AND context ->> 0 IS DISTINCT FROM 'lifecycle'
    AND NOT EXISTS (SELECT FROM {_THEIRS} WHERE (c.xid, c.id, c.at) = (t.xid::xid8, t.id, t.at))
  ORDER BY seq
@@ -92,6 +91,8 @@ class _Change(NamedTuple):
     bucket: str
     key: str
     body: dict[str, Any]
+    xid: int
+    id: int
 
     @property
     def is_of_null_version(self) -> bool:
@@ -139,10 +140,12 @@ def _difference(
     later: dict[tuple[str, str], list[_Change]] = {}
     if unversioned:
         buckets, keys = zip(*{(one.bucket, one.key) for one in unversioned}, strict=True)
-        wanted = {"buckets": list(buckets), "keys": list(keys), "newest": max(theirs["times"])}
+        wanted = {"buckets": list(buckets), "keys": list(keys)}
         oldest = {"xid": theirs["xids"][-1], "id": theirs["ids"][-1]}
         for own in map(_Change._make, primary.execute(_OWN_CHANGES, theirs | wanted | oldest)):
             later.setdefault((own.bucket, own.key), []).append(own)
+    for key in _journaled_keys(standby, unversioned) if later else ():
+        later.pop(key, None)  # what follows a write in the journal must stay as it is
     superseded, displaced = _overwritten(unversioned, later, origin)
     changes = _of_clients(standby, lacking)
     obsolete = sum(
@@ -153,6 +156,20 @@ def _difference(
     )
     needs_merge = obsolete < len(changes) or len(lacking) == MOST_CHANGES
     return Difference(needs_merge, any(map(_may_restrict, changes)), superseded, displaced)
+
+
+def _journaled_keys(copy: Connection, changes: list[_Change]) -> set[tuple[str, str]]:
+    """The buckets and keys under which the journal already has one of these writes."""
+    [(state,)] = copy.execute("SELECT journal_baseline()")
+    if state is None:
+        return set()
+    recorded = Place(int(state["xid"]), state["id"])
+    keys = journal_tail.read(copy, sources.Nodes(storage().stores), state).keys
+    return {
+        (one.bucket, one.key)
+        for one in changes
+        if one.kind in _WRITES and ((one.xid, one.id) <= recorded or keys.get(one.id) == one.key)
+    }
 
 
 def _missing(
@@ -185,8 +202,8 @@ def _unjournaled(
         if {row[0] for row in primary.execute(_KNOWN_DRIVES)} - (stores.keys() - silent):
             raise JournalUnreachable("A drive that may have this copy's journal does not answer.")
         return set()
-    ids = journal_tail.read(copy, sources.Nodes(stores), state).ids
-    return {one for one in recent if one.id not in ids}
+    journaled = journal_tail.read(copy, sources.Nodes(stores), state).keys
+    return {one for one in recent if one.id not in journaled}
 
 
 def _position(standby: Connection, primary: Connection) -> tuple[UUID, int]:

@@ -1,5 +1,7 @@
 """The original stands for a standby, and the copy for a primary that has lost its last changes."""
 
+from unittest.mock import Mock
+
 import msgspec
 import psycopg
 import pytest
@@ -170,11 +172,34 @@ def test_a_late_commit_gets_a_transaction_id_that_the_snapshot_does_not_see(monk
     monkeypatch.setattr(
         journal_tail, "_changes", lambda _, after: (one for one in changes if one[:2] > after)
     )
-    tail, snapshot = journal_tail.Tail(Place(12, 3), {3}), history.Visible.parse("11:15:11")
+    tail, snapshot = journal_tail.Tail(Place(12, 3), {3: None}), history.Visible.parse("11:15:11")
 
-    found = journal_tail.continuation(None, {"xid": 9, "id": 0}, tail, snapshot)
+    copy = Mock(execute=lambda _: [(17,)])
 
-    assert list(found) == [(15, 2, "late"), (16, 4, "new")]
+    found = journal_tail.continuation(copy, {"xid": 9, "id": 0}, tail, snapshot)
+
+    assert list(found) == [(16, 4, "new"), (17, 2, "late")]
+
+
+@pytest.mark.parametrize("is_recorded", [True, False])
+def test_the_delete_of_a_write_that_is_in_the_journal_is_not_left_out(
+    source, copy, marks, is_recorded
+):
+    bucket = source.bucket("")
+    source.do(bucket, "put", "key", b"a")
+    copy.fork()
+    before = journal_state()
+    source.do(bucket, "put", "key", b"ab")
+    copy_changes()
+    if not is_recorded:
+        set_journal_state(before)
+    source.do(bucket, "delete", "key")
+    with copy.in_copy(bucket) as here:
+        source.do(here, "delete", "key")
+
+    merge(source, Origin.STANDBY)
+
+    assert copy.versions() == []
 
 
 def test_a_file_has_only_whole_transactions(monkeypatch):
