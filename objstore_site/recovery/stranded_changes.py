@@ -52,12 +52,16 @@ SELECT kind, bucket_id::text, key, body, c.xid::text::bigint, c.id FROM change c
    AND coalesce(body ->> 'table', '') NOT IN ('daily_traffic', 'clock_state', 'event_checkpoint')
  ORDER BY seq, c.id
 """
-# The changes that clients made to the null version of each key, on the primary alone.
+# The changes that clients made to the null version of each key, on the primary alone. A rebuilt
+# one has lower transaction ids, so its own histories count too.
 _OWN_CHANGES = f"""
 SELECT kind, bucket_id::text, key,
        jsonb_build_object('etag', body -> 'etag', 'size', body -> 'size'), 0, 0 FROM change c
   JOIN unnest(%(buckets)s::uuid[], %(keys)s::text[]) k (bucket_id, key) USING (bucket_id, key)
- WHERE (c.xid, c.id) > (%(xid)s::xid8, %(id)s) AND kind IN ('put', 'complete', 'marker', 'delete')
+ WHERE ((c.xid, c.id) > (%(xid)s::xid8, %(id)s) OR c.id >= (
+            SELECT min(first_change) FROM database_history
+             WHERE number > 0 AND id <> ALL (%(histories)s::uuid[])))
+   AND kind IN ('put', 'complete', 'marker', 'delete')
    AND (body -> 'is_null')::boolean AND context ->> 0 IS DISTINCT FROM 'lifecycle'
    AND NOT EXISTS (SELECT FROM {_THEIRS} WHERE (c.xid, c.id, c.at) = (t.xid::xid8, t.id, t.at))
  ORDER BY seq
@@ -141,13 +145,14 @@ def _difference(
     if unversioned:
         buckets, keys = zip(*{(one.bucket, one.key) for one in unversioned}, strict=True)
         wanted = {"buckets": list(buckets), "keys": list(keys)}
+        wanted["histories"] = [row[0] for row in standby.execute("SELECT id FROM database_history")]
         oldest = {"xid": theirs["xids"][-1], "id": theirs["ids"][-1]}
         for own in map(_Change._make, primary.execute(_OWN_CHANGES, theirs | wanted | oldest)):
             later.setdefault((own.bucket, own.key), []).append(own)
-    for key in _journaled_keys(standby, unversioned) if later else ():
+    changes = _of_clients(standby, lacking)
+    for key in _journaled_keys(standby, changes) if later else ():
         later.pop(key, None)  # what follows a write in the journal must stay as it is
     superseded, displaced = _overwritten(unversioned, later, origin)
-    changes = _of_clients(standby, lacking)
     obsolete = sum(
         one.is_of_null_version and (one.bucket, one.key) in later
         if one.kind == "delete"
@@ -168,7 +173,8 @@ def _journaled_keys(copy: Connection, changes: list[_Change]) -> set[tuple[str, 
     return {
         (one.bucket, one.key)
         for one in changes
-        if one.kind in _WRITES and ((one.xid, one.id) <= recorded or keys.get(one.id) == one.key)
+        if one.kind in _WRITES and one.is_of_null_version
+        if ((one.xid, one.id) <= recorded or keys.get(one.id) == one.key)
     }
 
 

@@ -202,6 +202,25 @@ def test_the_delete_of_a_write_that_is_in_the_journal_is_not_left_out(
     assert copy.versions() == []
 
 
+def test_a_write_that_a_rebuilt_primary_has_deleted_is_displaced(source, copy):
+    bucket = source.bucket("")
+    source.do(bucket, "put", "key", b"a")
+    copy_changes()
+    copy.fork()
+    source.do(bucket, "put", "key", b"ab")
+    [(lost,)] = statements.rows("SELECT id::text FROM version")
+    copy.sql("DELETE FROM change")
+    copy.sql("UPDATE database_history SET position = position + 1000")
+    copy.sql("SELECT history_begin('rebuild')")
+    with copy.in_copy(bucket) as here:
+        source.do(here, "delete", "key")
+    copy.sql("UPDATE change SET xid = '3'")
+
+    difference = compare(source, stranded_changes.compare_former, has_journaled=False)
+
+    assert (difference.needs_merge, difference.displaced) == (True, {lost})
+
+
 def test_a_file_has_only_whole_transactions(monkeypatch):
     monkeypatch.setattr(journal_tail, "MOST_CHANGES", 2)
 
