@@ -74,10 +74,14 @@ def test_a_directory_somebody_broke_is_one_error_not_a_wait(place: Path) -> None
     server.start()
     server.stop()
 
-    for pattern in ("pg_wal/0*", "global/pg_control"):
+    # Whichever comes first raises the error: the line in the log, or the server's exit.
+    for pattern, cause in (
+        ("pg_wal/0*", "could not locate a valid checkpoint record"),
+        ("global/pg_control", "could not find the database system"),
+    ):
         for file in (place / "data").glob(pattern):
             file.unlink()
-        with pytest.raises(DatabaseDamaged, match="ended with exit code"):
+        with pytest.raises(DatabaseDamaged, match=cause):
             _postgres(place).start()
     (control := place / "data" / "global" / "pg_control").write_bytes(b"noise!!!" * 1024)
     control.chmod(0o666)
