@@ -5,6 +5,7 @@ The argument is a `stranded.Step`. The exit status is 1 if the step should be re
 
 from __future__ import annotations
 
+import re
 import sys
 import time
 from contextlib import suppress
@@ -33,7 +34,8 @@ _JOURNALED = "This host has changes that the primary lacks. They are in the jour
 _UNMERGEABLE = (JournalUnusable, psycopg.InternalError, psycopg.ProgrammingError)
 _TEMPORARY = (psycopg.Error, StoreError, JournalUnreachable, OSError)
 _DOES_NOT_START = (RuntimeError, ValueError, Complaint, NotInTime)
-# The start of a host waits for the comparison of its former copy, so the retries are limited.
+_NO_SPACE = re.compile("No space left|quota exceeded")
+# A host's node waits for the comparison of its former copy, and may have the only readable journal.
 _ATTEMPTS, _RETRY_AFTER_S = 12, 5.0
 _REPLAYED_WITHIN_S = 900.0
 # The former copy replays its own WAL, and writes none.
@@ -100,6 +102,8 @@ def _compare_standby(site: Site) -> str:
             mark = changes.journal(standby, primary, difference)
             pending = PendingMark(mark=mark, is_journaled=True, restricts=difference.restricts)
             outcome = f"{_JOURNALED}, and the cluster merges them once every host answers."
+        except JournalUnreachable:
+            raise
         except _UNMERGEABLE as why:
             pending, outcome = pending_mark.unmergeable(), _cannot_merge(why)
     pending_mark.write(site, pending)
@@ -123,6 +127,9 @@ def _compare_former_copy(site: Site) -> str:
             time.sleep(_RETRY_AFTER_S)
         return _journal_former_copy(site, server)
     except (*_TEMPORARY, *_DOES_NOT_START) as why:
+        if isinstance(why, StoreError) or _NO_SPACE.search(str(why)):  # the copy is not at fault
+            way_out = f"To give up its last commits, stop this host and move {data} away."
+            sys.exit(f"{_one_line(why)} {way_out}")
         _connect_to_primary().close()  # unless the primary is what has failed
         return _hold(site, why)
     finally:
@@ -143,6 +150,8 @@ def _journal_former_copy(site: Site, server: EmbeddedPostgres) -> str:
                 return "The primary has everything that this host's former database has."
             clones.keep_after_swap(site)
             mark = changes.journal(copy, primary, difference)
+        except JournalUnreachable:
+            raise
         except _UNMERGEABLE as why:
             return _hold(site, why)
     # As for a drive that has missed a recovery, only newer access rules stop the cluster.
@@ -160,8 +169,12 @@ def _hold(site: Site, why: Exception) -> str:
 
 
 def _cannot_merge(why: Exception) -> str:
-    reason = " ".join(str(why).split())
+    reason = _one_line(why)
     return f"This host's copy of the database cannot be merged. {pending_mark.ADVICE} ({reason})"
+
+
+def _one_line(error: Exception) -> str:
+    return " ".join(str(error).split())
 
 
 def _mark(site: Site) -> str:
@@ -188,7 +201,7 @@ def main() -> None:
     try:
         sys.stdout.write(steps[Step(sys.argv[1])](site) + "\n")
     except _TEMPORARY as error:
-        sys.stdout.write(" ".join(str(error).split()) + "\n")
+        sys.stdout.write(_one_line(error) + "\n")
         sys.exit(1)
 
 

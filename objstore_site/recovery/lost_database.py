@@ -336,7 +336,7 @@ def _wait_until_paused(
         for name in survey.reports:
             wait_until(partial(is_paused, name), what=name, timeout_s=_PAUSED_WITHIN_S, every_s=0.5)
     except NotInTime as error:
-        raise InvalidRequest(f"The recovery {error} to pause. See the logs there.") from None
+        raise InvalidRequest(f"The recovery {error} to pause. See the logs there.") from error
     return survey.node_urls()
 
 

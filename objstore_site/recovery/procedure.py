@@ -37,6 +37,7 @@ RESTORE, STANDBY, RECONCILE = "restore", "standby", "reconcile"
 # A reconcile that the store runs by itself.
 AUTOMATIC = "automatic"
 
+_GIVEN_UP = "A member's copy of the database could not be merged. Its last commits are given up."
 _SETTINGS = """
 SET LOCAL statement_timeout = 0; SET LOCAL idle_in_transaction_session_timeout = 0;
 SET LOCAL timezone = 'UTC'; SET LOCAL objstore.namespace_copy = 'on'
@@ -161,8 +162,11 @@ def run(
             refuse_gaps(result.gaps, plan.accepts_gaps)
         if dry_run:
             return result
-        gives_up = plan.discards or result.gaps or new_history.uncovered(connection, accepted)
+        unmerged = new_history.uncovered(connection, accepted)
+        gives_up = plan.discards or result.gaps or unmerged
         notes = new_history.begin_history(connection, directories, plan.cause, left_ahead=others)
+        if any(mark.position == UNREADABLE for mark in unmerged.values()):
+            notes = [*notes, _GIVEN_UP]
         if journal is not None:
             divergence.remember_merge(connection)
         connection.execute("SELECT repeat_recovered_deletes()")  # a closed bucket would take none

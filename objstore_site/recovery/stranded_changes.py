@@ -15,6 +15,8 @@ from uuid import UUID
 import msgspec
 from psycopg.types.json import Jsonb
 
+from buckets.access_levels import FREQUENT
+from buckets.storage_classes import STANDARD
 from objstore_core.base.config import config
 from objstore_core.base.db.conninfo import Connection
 from objstore_core.tenants.policy import recovered_keys
@@ -45,10 +47,13 @@ SELECT id FROM drive d WHERE state <> 'removed' AND NOT EXISTS (
 _HISTORY = "SELECT id FROM database_history WHERE is_current"
 _POSITION = "SELECT position FROM database_history WHERE id = %s"
 # No client has asked for the others, so they are not worth the pause of a merge.
-_OF_CLIENTS = """
+_IS_RESTORE = f"""(body #> '{{set,tiering}}' ?| '{{restore_days,restored_until}}'
+    OR body #>> '{{set,tiering,target}}' = '{STANDARD}'
+    OR body #>> '{{set,tiering,next_level}}' = '{FREQUENT}')"""
+_OF_CLIENTS = f"""
 SELECT kind, bucket_id::text, key, body, c.xid::text::bigint, c.id FROM change c
   JOIN unnest(%s::text[], %s::bigint[]) t (xid, id) ON (c.xid, c.id) = (t.xid::xid8, t.id)
- WHERE kind NOT IN ('segment', 'move')
+ WHERE kind <> 'segment' AND (kind <> 'move' OR {_IS_RESTORE})
    AND coalesce(body ->> 'table', '') NOT IN ('daily_traffic', 'clock_state', 'event_checkpoint')
  ORDER BY seq, c.id
 """

@@ -119,7 +119,9 @@ def _run(
     try:
         lost_database.recover(survey, source, say, salvage=salvage)
     except StoreError as error:
-        if error.message == gate.FAILED_OVER:
+        # Before a merge, requests are refused anyway, so another pause costs nothing.
+        was_not_paused = isinstance(error.__cause__, NotInTime) and salvage is None
+        if was_not_paused or error.message == gate.FAILED_OVER:
             subject = ""  # nothing was tried
         raise
     except KeyboardInterrupt:

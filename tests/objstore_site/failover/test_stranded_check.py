@@ -1,10 +1,14 @@
-"""Whether a standby without changes of its own has WAL that the primary has replaced."""
+"""What a comparison concludes from a copy's WAL, and from its own failures."""
 
+import errno
 from unittest.mock import MagicMock
 
 import pytest
 
+from objstore_core.base.errors import NodeUnreachable, QuorumNotMet
+from objstore_site.failover import pending_mark, stranded_check
 from objstore_site.failover.stranded_check import _has_other_wal
+from storage_nodes.journal.checking.findings import JournalUnreachable, JournalUnusable
 
 
 def server(lsn, pages):
@@ -23,3 +27,60 @@ def server(lsn, pages):
 )
 def test_its_last_page_is_compared(flushed, pages, expected):
     assert _has_other_wal(server(100, [b"same"]), server(flushed, pages)) is expected
+
+
+@pytest.fixture
+def site(tmp_path, monkeypatch):
+    for name in ("EmbeddedPostgres", "wal", "wait_until", "time", "clones", "_mark"):
+        monkeypatch.setattr(stranded_check, name, MagicMock())
+    for name in ("_connect_to_primary", "_connect_to_copy", "import_module"):
+        monkeypatch.setattr(stranded_check, name, MagicMock())
+    stranded_check._connect_to_primary().__enter__().execute.return_value = [(True,)]
+    return MagicMock(directory=tmp_path, home=MagicMock(database=tmp_path))
+
+
+def fail_to_journal(effect):
+    stranded_check.import_module().journal.side_effect = effect
+    stranded_check.import_module().compare_former().restricts = False
+
+
+@pytest.mark.parametrize(
+    "error", [QuorumNotMet(), NodeUnreachable(), OSError(errno.ENOSPC, "No space left on device")]
+)
+def test_a_former_copy_is_not_given_up_for_a_fault_of_the_cluster(site, error):
+    fail_to_journal(error)
+
+    with pytest.raises(SystemExit, match="To give up its last commits"):
+        stranded_check._compare_former_copy(site)
+
+    assert pending_mark.read(site) is None
+
+
+def test_nor_for_a_server_that_has_no_space_to_start(site):
+    stranded_check.EmbeddedPostgres().start.side_effect = RuntimeError("No space left on device")
+
+    with pytest.raises(SystemExit, match="No space left"):
+        stranded_check._compare_former_copy(site)
+
+
+def test_a_former_copy_outlasts_a_drive_that_is_briefly_silent(site):
+    fail_to_journal([JournalUnreachable(), JournalUnreachable(), None])
+
+    assert "in the journal now" in stranded_check._compare_former_copy(site)
+
+
+@pytest.mark.parametrize("error", [JournalUnusable(), JournalUnreachable()])
+def test_a_former_copy_without_a_journal_holds_collection(site, error):
+    fail_to_journal(error)
+
+    assert "cannot be merged" in stranded_check._compare_former_copy(site)
+    assert not pending_mark.read(site).is_journaled
+
+
+def test_a_standby_is_compared_again_if_a_drive_is_silent(site):
+    fail_to_journal(JournalUnreachable())
+
+    with pytest.raises(JournalUnreachable):
+        stranded_check._compare_standby(site)
+
+    assert pending_mark.read(site) is None

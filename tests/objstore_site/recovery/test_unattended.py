@@ -10,6 +10,7 @@ from objstore_core.base.errors import InvalidRequest
 from objstore_site.failover.merge_trigger import Attempt
 from objstore_site.home.directory import Home
 from objstore_site.recovery import unattended
+from objstore_site.system.waiting import NotInTime
 
 
 @pytest.fixture
@@ -66,6 +67,15 @@ def test_a_failed_merge_is_not_repeated(survey):
     unattended.merge(survey, print)
 
     assert "`objstore reconcile --yes` on first" in notice(survey)
+
+
+def test_it_is_repeated_if_a_host_did_not_pause(survey):
+    unattended.lost_database.recover.side_effect = error = InvalidRequest()
+    error.__cause__ = NotInTime()
+
+    for _ in range(2):
+        with pytest.raises(InvalidRequest):
+            unattended.merge(survey, print)
 
 
 @pytest.mark.parametrize("was_killed", [False, True])

@@ -6,6 +6,8 @@ import msgspec
 import psycopg
 import pytest
 
+from objects.services.tiers import control as tiers
+from objects.services.tiers import moves, restore
 from objstore_core.django_helpers import statements
 from objstore_core.tenants import credentials
 from objstore_site.failover import pending_mark
@@ -274,8 +276,26 @@ def test_only_an_operator_gives_up_commits_that_cannot_be_read(source, copy):
 
     for cause, is_held in ((procedure.AUTOMATIC, True), (procedure.RECONCILE, False)):
         with psycopg.connect(source.target, autocommit=True) as connection:
-            procedure.run(connection, directories, procedure.Plan(cause=cause))
+            notes = procedure.run(
+                connection, directories, procedure.Plan(cause=cause)
+            ).outcome.notes
         assert copy.column("SELECT history_is_in_doubt()") == [is_held]
+        assert any("commits are given up" in one for one in notes) != is_held
+
+
+def test_an_extended_restore_needs_a_merge(source, copy, tmp_path):
+    tiers.add("GLACIER", backend="filesystem", options={"location": str(tmp_path)}, actor="test")
+    bucket = source.bucket("")
+    source.run(bucket.put("key", b"a", storage_class="GLACIER"))
+    source.run(moves.transition(bucket.store, source.run(bucket.look("key"))))
+    source.run(restore.queue(bucket.store, source.run(bucket.look("key")), 1))
+    source.run(moves.update_restore(bucket.store, source.run(bucket.look("key"))))
+    copy.fork()
+    assert not needs_merge(source)
+
+    source.run(restore.queue(bucket.store, source.run(bucket.look("key")), 30))
+
+    assert needs_merge(source)
 
 
 def test_a_write_that_was_repeated_and_then_deleted_needs_no_merge(source, copy):
