@@ -37,7 +37,7 @@ from objstore_core.jobs.enqueue import enqueue
 from objstore_core.jobs.models import Job
 from objstore_core.tenants import audit
 from objstore_core.tenants.models import Tenant
-from storage_nodes.cluster import groups
+from storage_nodes.cluster import groups, holds
 from storage_nodes.policy import policy
 
 MAX_CLASSES = 50
@@ -127,6 +127,8 @@ def update(
     moves_away = is_remote and options is not None and not relocation.is_same_location(row, options)
     if not (changed := _configure(row, storage_policy, options, read_through, immutable)):
         raise InvalidArgument("Give a storage policy, options, read-through or immutability.")
+    if moves_away and not accept_missing and (doubt := _unknown_copies(row)):
+        raise InvalidArgument(doubt)
     detail: dict[str, Any] = {"fields": changed}
     detail |= {} if immutable is None else {"immutable": immutable}
     detail |= {"accept_missing": True} if accept_missing else {}
@@ -187,6 +189,8 @@ def dependents(row: StorageClass) -> Iterator[Dependent]:
             " Run `objstore cluster verify`.",
             blocks=True,
         )
+    elif row.backend and (doubt := _unknown_copies(row)):
+        yield Dependent(doubt, blocks=True)
     if row.name not in BUILT_IN and statements.one(_LABELS_IN_USE, name=row.name):
         yield Dependent(f"Objects or uploads still have the class {row.name}.", blocks=True)
     rules = BucketDocument.objects.filter(
@@ -220,6 +224,13 @@ def reencode(bucket_name: str, storage_policy: str | None = None, *, actor: str)
     enqueue(REENCODE, bucket.name)
     audit.record(actor, "bucket.reencode", bucket.name, tenant_id=bucket.tenant_id)
     return Job.objects.get(family=REENCODE.name, key=bucket.name)
+
+
+def _unknown_copies(row: StorageClass) -> str:
+    """Why the database may not list all that the tier holds; empty if it does."""
+    hold = holds.current()
+    risk = f"{row.name} may hold copies that the database does not list yet."
+    return f"{risk} {hold.problem} {hold.fix}" if hold else ""
 
 
 def _configure(

@@ -326,6 +326,20 @@ def test_another_path_to_the_same_files_is_accepted_while_data_arrives(
     assert tiered.s3("GET", "a").body == b"x"
 
 
+def test_a_tier_stays_where_it_is_while_the_database_may_lack_commits(tiered, tmp_path):
+    move = ("tier", "set", tiered.cold, f"--option=location={tmp_path / 'new'}")
+    statements.changed("SET objstore.awaited_members = 'c'")
+    try:
+        for change in (move, ("tier", "remove", tiered.cold)):
+            with pytest.raises(CommandError, match=r"does not list yet.*started without c"):
+                run_json(*change)
+        run_json("tier", "set", tiered.cold, f"--option=location={tiered.path}")
+    finally:
+        statements.changed("RESET objstore.awaited_members")
+
+    run_json(*move)
+
+
 def test_a_locked_version_survives_the_loss_of_its_tier(locked, s3):
     until = clock.now() + timedelta(days=1)
     retention = {"ObjectLockMode": "COMPLIANCE", "ObjectLockRetainUntilDate": until}
