@@ -16,7 +16,7 @@ from objstore_core.base.config import config
 from objstore_core.base.errors import InvalidRequest, StoreError
 from objstore_core.base.observability import logs
 from objstore_site.embedded import programs
-from objstore_site.failover import certificates, members
+from objstore_site.failover import certificates, members, write_test
 from objstore_site.failover.agent import Agent
 from objstore_site.failover.database import DatabaseState
 from objstore_site.failover.etcd import EtcdError
@@ -47,6 +47,8 @@ class Endpoints:
                     agent.disk_faults.record(*msgspec.json.decode(body, type=tuple[str, str]))
                 case "check":
                     await self.check()
+                case "test-home":
+                    await asyncio.to_thread(write_test.require_writable, agent.site.directory)
                 case "enable-ha":
                     await agent.enable_ha()
                 case "remove":

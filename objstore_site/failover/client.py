@@ -13,7 +13,7 @@ import urllib3
 from objstore_core.base.errors import InvalidRequest
 from objstore_site.failover import certificates
 from objstore_site.failover.members import patroni_url
-from objstore_site.failover.reports import Report, agent_url
+from objstore_site.failover.reports import CANNOT_PAUSE, Report, agent_url
 from objstore_site.failover.roster import Host, Profile, Roster
 from objstore_site.failover.site import Site
 
@@ -48,6 +48,16 @@ class Agents:
                 for report in filter(None, threads.map(self._report, new.values())):
                     reports[report.profile.name] = report
                     roster = report.roster if report.roster.is_newer_than(roster) else roster
+
+    def obstacle_to_pause(self, reports: dict[str, Report]) -> str:
+        """Why one of these hosts could not pause; empty if none says so."""
+        for report in reports.values():
+            try:
+                self.call(report.profile, "test-home", timeout_s=4)
+            except InvalidRequest as error:
+                if CANNOT_PAUSE in error.message:  # an earlier release has no such test
+                    return f"{error.message} Correct that first."
+        return ""
 
     def switch_over(self, primary: Host, successor: str | None = None) -> None:
         """Have Patroni hand the primary's role to a standby, and wait for it.

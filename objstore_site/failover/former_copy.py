@@ -30,6 +30,7 @@ class FormerCopy:
         self._site = site
         log = site.home.logs / "comparison.log"
         self._check = Child("comparison", [CHECK, Step.FORMER_COPY], starter, log, 0)
+        self._failure = ""
         self.exists = _exists(site, roster)
 
     def note_pause(self) -> None:
@@ -42,12 +43,12 @@ class FormerCopy:
         if not self.exists:
             return ""
         site, check = self._site, self._check
-        check.death()
+        if check.death():
+            self._failure = f": {check.last_words()}"
         if check.is_due() if check.started_at else self._may_have_more(primary):
             check.start()
         if check.started_at and check.exit_code != 0:
-            failure = f": {check.last_words()}" if check.deaths else ""
-            return f"the comparison of this host's former database with the primary{failure}"
+            return f"the comparison of this host's former database with the primary{self._failure}"
         self.stop()
         data_directory.set_aside(site)
         site.awaited_file.unlink(missing_ok=True)

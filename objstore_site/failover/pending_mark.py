@@ -34,8 +34,6 @@ class PendingMark(msgspec.Struct, frozen=True, kw_only=True):
         # No node can register until the primary has a standby.
         can_commit = primary.roster.anchor or any(one.is_streaming for one in primary.standbys)
         can_merge = all(host.name in reports for host in primary.roster.hosts)
-        # A member whose disk is full cannot pause.
-        can_merge = can_merge and all(reports[one.name].can_write for one in primary.roster.members)
         return bool(can_commit) and (can_merge or self.restricts)
 
 

@@ -17,6 +17,7 @@ from objstore_site.system.network import bracketed
 _STALE_AFTER_S = 15.0
 # They complete the sentence "The disk ...".
 HANGS, FAILS, IS_FULL = "hangs", "takes no writes", "is full"
+CANNOT_PAUSE = "This host could not pause, because it cannot write to"
 
 
 class Standby(msgspec.Struct, frozen=True, kw_only=True):

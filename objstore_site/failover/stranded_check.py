@@ -21,6 +21,7 @@ from objstore_core.base.errors import StoreError
 from objstore_site.embedded import wal
 from objstore_site.embedded.postgres import USER, EmbeddedPostgres
 from objstore_site.failover import awaited_members, clones, pending_mark
+from objstore_site.failover.client import Agents
 from objstore_site.failover.pending_mark import PendingMark
 from objstore_site.failover.site import Site
 from objstore_site.failover.stranded import Step
@@ -179,6 +180,10 @@ def _one_line(error: Exception) -> str:
 
 def _mark(site: Site) -> str:
     if pending := pending_mark.read(site):
+        if pending.is_journaled and not pending.restricts:
+            agents = Agents(site)
+            if agents.obstacle_to_pause(agents.survey()[1]):
+                return ""  # the cluster would refuse requests, and could not merge
         with _connect_to_primary() as primary:
             drives = 2 if pending.is_journaled else 1
             import_module(_CHANGES).mark_drives(primary, pending.mark, drives)

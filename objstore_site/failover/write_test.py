@@ -6,13 +6,15 @@ import asyncio
 import errno
 import os
 import shutil
+import tempfile
 from contextlib import suppress
 from pathlib import Path
 from time import monotonic
 
+from objstore_core.base.errors import InvalidRequest
 from objstore_core.base.settings.sections import drive_reserve
 from objstore_site.failover.database import DatabaseState
-from objstore_site.failover.reports import FAILS, HANGS, IS_FULL
+from objstore_site.failover.reports import CANNOT_PAUSE, FAILS, HANGS, IS_FULL
 from objstore_site.failover.site import Site
 
 FILE = ".write-test"
@@ -21,6 +23,8 @@ _TEST_EVERY_S = 3.0
 _SLOW_S, _STEADY_AFTER_S = 8.0, 120.0
 # A successor needs this multiple of the reserve, so that it does not give way again at once.
 _ROOM_FACTOR = 1.5
+# More than the roster and the other files that a pause writes.
+_PAUSE_BYTES = 256 << 10
 
 
 class WriteTest:
@@ -81,6 +85,15 @@ class WriteTest:
         if reserve is None:
             reserve = drive_reserve(usage.total, 0, None) // 2
         return usage.free / max(reserve, 1)
+
+
+def require_writable(directory: Path) -> None:
+    """Raises `InvalidRequest` if this host could not record a pause there."""
+    try:
+        with tempfile.TemporaryFile(dir=directory) as file:
+            file.write(os.urandom(_PAUSE_BYTES))
+    except OSError as error:
+        raise InvalidRequest(f"{CANNOT_PAUSE} {directory}: {error.strerror}.") from None
 
 
 def _write(file: Path) -> None:

@@ -209,6 +209,8 @@ def _recover(
         site.home.lock()
         marks.end_marked(site.config.home, grace_s=5)
     _require_able(survey)
+    if obstacle := agents.obstacle_to_pause(survey.reports):
+        raise InvalidRequest(obstacle)
     paused = replace(
         survey.roster, recovering=site.name, revision=survey.roster.revision + _REVISION_LEAD
     )

@@ -13,7 +13,7 @@ from objstore_core.base.errors import StoreError
 from objstore_core.base.version import CONFLICT
 from objstore_core.django_helpers import statements
 from objstore_site.failover import damage_mark
-from objstore_site.failover.client import primary_of
+from objstore_site.failover.client import Agents, primary_of
 from objstore_site.failover.merge_trigger import Attempt, rebuild_subject
 from objstore_site.failover.reports import outdated_hosts, read_view
 from objstore_site.failover.site import Site
@@ -100,7 +100,7 @@ def _obstacle(survey: Survey) -> str:
         upgrades.require_on_all_hosts(CONFLICT, "would serve a bucket that has a conflict")
     except StoreError as error:
         return error.message
-    return ""
+    return Agents(survey.site).obstacle_to_pause(survey.reports)
 
 
 def _run(

@@ -118,25 +118,23 @@ async def test_a_copy_is_compared_only_after_it_has_replayed_its_wal(member):
 
 
 @pytest.mark.parametrize(
-    ("has_standby", "can_write", "restricts", "is_due"),
+    ("has_standby", "all_answer", "restricts", "is_due"),
     [
         pytest.param(True, True, False, True, id="every host answers"),
-        pytest.param(True, False, False, False, id="one is full"),
-        pytest.param(True, None, False, False, id="one is away"),
-        pytest.param(True, None, True, True, id="one is away, and a key was revoked"),
+        pytest.param(True, False, False, False, id="one is away"),
+        pytest.param(True, False, True, True, id="one is away, and a key was revoked"),
         pytest.param(False, True, True, False, id="commits wait for this standby"),
     ],
 )
 async def test_the_store_is_stopped_for_a_merge_that_can_run_or_a_revocation(
-    member, has_standby, can_write, restricts, is_due
+    member, has_standby, all_answer, restricts, is_due
 ):
     roster = replace(member.primary.roster, anchor="")
     primary = replace(member.primary, roster=roster, standbys=(STANDBY,) * has_standby)
     pending = replace(pending_mark.unmergeable(), is_journaled=True, restricts=restricts)
     pending_mark.write(member.site, pending)
 
-    reports = {member.site.name: replace(member.own, can_write=can_write)}
-    member.standby.mark_drives(primary, {} if can_write is None else reports)
+    member.standby.mark_drives(primary, {member.site.name: member.own} if all_answer else {})
     await asyncio.sleep(0)
 
     assert member.steps == [stranded.Step.MARK] * is_due

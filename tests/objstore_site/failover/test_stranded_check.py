@@ -4,10 +4,12 @@ import errno
 from unittest.mock import MagicMock
 
 import pytest
+from msgspec.structs import replace
 
-from objstore_core.base.errors import NodeUnreachable, QuorumNotMet
-from objstore_site.failover import pending_mark, stranded_check
-from objstore_site.failover.stranded_check import _has_other_wal
+from objstore_core.base.errors import InvalidRequest, NodeUnreachable, QuorumNotMet
+from objstore_site.failover import pending_mark, stranded_check, write_test
+from objstore_site.failover.client import Agents
+from objstore_site.failover.stranded_check import _has_other_wal, _mark
 from storage_nodes.journal.checking.findings import JournalUnreachable, JournalUnusable
 
 
@@ -84,3 +86,32 @@ def test_a_standby_is_compared_again_if_a_drive_is_silent(site):
         stranded_check._compare_standby(site)
 
     assert pending_mark.read(site) is None
+
+
+@pytest.mark.parametrize(
+    ("host", "restricts", "is_marked"),
+    [
+        ("writable", False, True),
+        ("of an earlier release", False, True),
+        ("unwritable", False, False),
+        ("unwritable", True, True),
+    ],
+)
+def test_requests_are_not_stopped_for_a_merge_if_a_host_cannot_pause(
+    site, monkeypatch, host, restricts, is_marked
+):
+    def call(*arguments, **options):
+        if host == "of an earlier release":
+            raise InvalidRequest("b: 404: Not Found")
+        write_test.require_writable(site.directory / ("missing" if host == "unwritable" else ""))
+
+    monkeypatch.setattr(Agents, "__init__", lambda *_: None)
+    monkeypatch.setattr(Agents, "survey", lambda _: (None, {"b": MagicMock()}))
+    monkeypatch.setattr(Agents, "call", call)
+    pending = replace(pending_mark.unmergeable(), is_journaled=True, restricts=restricts)
+    pending_mark.write(site, pending)
+
+    _mark(site)
+
+    assert stranded_check.import_module().mark_drives.called is is_marked
+    assert (pending_mark.read(site) is None) is is_marked

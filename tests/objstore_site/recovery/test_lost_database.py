@@ -27,7 +27,10 @@ ROSTER = Roster(is_ha=True, anchor="", revision=9, hosts=HOSTS)
 
 class Agents:
     def __init__(self, names):
-        self.rosters = dict.fromkeys(names, ROSTER)
+        self.rosters, self.obstacle = dict.fromkeys(names, ROSTER), ""
+
+    def obstacle_to_pause(self, reports):
+        return self.obstacle
 
     def call(self, host, operation, roster):
         if roster.is_newer_than(self.rosters[host.name]):
@@ -121,6 +124,15 @@ def test_of_two_recoveries_at_once_the_later_leaves_the_other_alone(site, agents
     assert {*agents.rosters.values(), site.stored_roster()} == {rival}
     with pytest.raises(InvalidRequest, match="has begun on d"):
         recovery.recover(survey(site, "ad", rival), None, print)
+
+
+def test_no_host_is_paused_if_one_cannot_be(site, agents):
+    agents.obstacle = "d is full."
+
+    with pytest.raises(InvalidRequest, match="d is full"):
+        recovery.recover(survey(site, "ad"), None, print)
+
+    assert {*agents.rosters.values(), site.stored_roster()} == {ROSTER}
 
 
 def test_a_second_recovery_on_one_host_is_refused(site, agents):

@@ -17,9 +17,10 @@ from objstore_site.system.waiting import NotInTime
 def survey(tmp_path, monkeypatch):
     (tmp_path / "run").mkdir()
     site = Fake(name="first", directory=tmp_path, home=Home(tmp_path))
-    for name in ("holds", "upgrades", "flush_journal", "connections", "lost_database"):
+    for name in ("holds", "upgrades", "flush_journal", "connections", "lost_database", "Agents"):
         monkeypatch.setattr(unattended, name, Mock())
     unattended.holds.current().damage = ""
+    unattended.Agents().obstacle_to_pause.return_value = ""
     monkeypatch.setattr(unattended, "primary_of", lambda *_: site)
     monkeypatch.setattr(unattended, "_newer_journals", lambda: "1:lineage")
     return Fake(site=site, roster=Fake(recovering="", epoch=1), reports={}, missing=[])
@@ -67,6 +68,15 @@ def test_a_failed_merge_is_not_repeated(survey):
     unattended.merge(survey, print)
 
     assert "`objstore reconcile --yes` on first" in notice(survey)
+
+
+def test_it_waits_for_a_host_that_cannot_pause(survey):
+    unattended.Agents().obstacle_to_pause.return_value = "third is full."
+
+    unattended.merge(survey, print)
+
+    assert "is waiting. third is full." in notice(survey)
+    unattended.lost_database.recover.assert_not_called()
 
 
 def test_it_is_repeated_if_a_host_did_not_pause(survey):
