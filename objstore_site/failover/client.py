@@ -17,6 +17,8 @@ from objstore_site.failover.reports import CANNOT_PAUSE, Report, agent_url
 from objstore_site.failover.roster import Host, Profile, Roster
 from objstore_site.failover.site import Site
 
+_NO_ANSWER = "does not answer at"
+
 
 class Agents:
     def __init__(self, site: Site) -> None:
@@ -49,13 +51,14 @@ class Agents:
                     reports[report.profile.name] = report
                     roster = report.roster if report.roster.is_newer_than(roster) else roster
 
-    def obstacle_to_pause(self, reports: dict[str, Report]) -> str:
+    def obstacle_to_pause(self, reports: dict[str, Report], *, must_answer: bool = False) -> str:
         """Why one of these hosts could not pause; empty if none says so."""
         for report in reports.values():
             try:
                 self.call(report.profile, "test-home", timeout_s=4)
             except InvalidRequest as error:
-                if CANNOT_PAUSE in error.message:  # an earlier release has no such test
+                # Other errors come from an earlier release, which has no such test.
+                if CANNOT_PAUSE in error.message or (must_answer and _NO_ANSWER in error.message):
                     return f"{error.message} Correct that first."
         return ""
 
@@ -79,7 +82,7 @@ class Agents:
                 "POST", url, body=msgspec.json.encode(argument), timeout=timeout, retries=False
             )
         except urllib3.exceptions.HTTPError:
-            raise InvalidRequest(f"{host.name} does not answer at {url}.") from None
+            raise InvalidRequest(f"{host.name} {_NO_ANSWER} {url}.") from None
         if answer.status != 200:
             raise InvalidRequest(f"{host.name}: {answer.data.decode(errors='replace')[:300]}")
         return answer.data

@@ -182,7 +182,7 @@ def _mark(site: Site) -> str:
     if pending := pending_mark.read(site):
         if pending.is_journaled and not pending.restricts:
             agents = Agents(site)
-            if agents.obstacle_to_pause(agents.survey()[1]):
+            if agents.obstacle_to_pause(agents.survey()[1], must_answer=True):
                 return ""  # the cluster would refuse requests, and could not merge
         with _connect_to_primary() as primary:
             drives = 2 if pending.is_journaled else 1

@@ -92,6 +92,8 @@ def require_writable(directory: Path) -> None:
     try:
         with tempfile.TemporaryFile(dir=directory) as file:
             file.write(os.urandom(_PAUSE_BYTES))
+            file.flush()
+            os.fdatasync(file.fileno())
     except OSError as error:
         raise InvalidRequest(f"{CANNOT_PAUSE} {directory}: {error.strerror}.") from None
 

@@ -15,7 +15,7 @@ from objstore_core.django_helpers import statements
 from objstore_site.failover import damage_mark
 from objstore_site.failover.client import Agents, primary_of
 from objstore_site.failover.merge_trigger import Attempt, rebuild_subject
-from objstore_site.failover.reports import outdated_hosts, read_view
+from objstore_site.failover.reports import CANNOT_PAUSE, outdated_hosts, read_view
 from objstore_site.failover.site import Site
 from objstore_site.recovery import gate, lost_database
 from objstore_site.recovery.cluster import FromOwnCopy, flush_journal, salvaging
@@ -54,6 +54,8 @@ def merge(survey: Survey, say: Callable[[str], None]) -> None:
         _post(site, f"The automatic merge did not succeed; see {site.home.logs}/reconcile.log.")
     elif obstacle := _obstacle(survey):
         _post(site, f"The automatic merge is waiting. {obstacle}")
+    elif obstacle := Agents(site).obstacle_to_pause(survey.reports):
+        _post(site, f"The automatic merge is waiting. {obstacle}", "It then starts by itself.")
     else:
         source = FromOwnCopy(options=["--automatic"])
         flush_journal()
@@ -100,7 +102,7 @@ def _obstacle(survey: Survey) -> str:
         upgrades.require_on_all_hosts(CONFLICT, "would serve a bucket that has a conflict")
     except StoreError as error:
         return error.message
-    return Agents(survey.site).obstacle_to_pause(survey.reports)
+    return ""
 
 
 def _run(
@@ -121,7 +123,7 @@ def _run(
     except StoreError as error:
         # Before a merge, requests are refused anyway, so another pause costs nothing.
         was_not_paused = isinstance(error.__cause__, NotInTime) and salvage is None
-        if was_not_paused or error.message == gate.FAILED_OVER:
+        if was_not_paused or error.message == gate.FAILED_OVER or CANNOT_PAUSE in error.message:
             subject = ""  # nothing was tried
         raise
     except KeyboardInterrupt:

@@ -93,6 +93,7 @@ def test_a_standby_is_compared_again_if_a_drive_is_silent(site):
     [
         ("writable", False, True),
         ("of an earlier release", False, True),
+        ("hanging", False, False),
         ("unwritable", False, False),
         ("unwritable", True, True),
     ],
@@ -103,6 +104,8 @@ def test_requests_are_not_stopped_for_a_merge_if_a_host_cannot_pause(
     def call(*arguments, **options):
         if host == "of an earlier release":
             raise InvalidRequest("b: 404: Not Found")
+        if host == "hanging":
+            raise InvalidRequest("b does not answer at its URL.")
         write_test.require_writable(site.directory / ("missing" if host == "unwritable" else ""))
 
     monkeypatch.setattr(Agents, "__init__", lambda *_: None)

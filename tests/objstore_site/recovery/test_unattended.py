@@ -8,6 +8,7 @@ import pytest
 from objstore_core.base import notices
 from objstore_core.base.errors import InvalidRequest
 from objstore_site.failover.merge_trigger import Attempt
+from objstore_site.failover.reports import CANNOT_PAUSE
 from objstore_site.home.directory import Home
 from objstore_site.recovery import unattended
 from objstore_site.system.waiting import NotInTime
@@ -79,9 +80,10 @@ def test_it_waits_for_a_host_that_cannot_pause(survey):
     unattended.lost_database.recover.assert_not_called()
 
 
-def test_it_is_repeated_if_a_host_did_not_pause(survey):
-    unattended.lost_database.recover.side_effect = error = InvalidRequest()
-    error.__cause__ = NotInTime()
+@pytest.mark.parametrize(("message", "cause"), [("Late.", NotInTime()), (CANNOT_PAUSE, None)])
+def test_it_is_repeated_if_a_host_did_not_pause(survey, message, cause):
+    unattended.lost_database.recover.side_effect = error = InvalidRequest(message)
+    error.__cause__ = cause
 
     for _ in range(2):
         with pytest.raises(InvalidRequest):
