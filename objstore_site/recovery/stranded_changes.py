@@ -46,10 +46,11 @@ SELECT id FROM drive d WHERE state <> 'removed' AND NOT EXISTS (
 """
 _HISTORY = "SELECT id FROM database_history WHERE is_current"
 _POSITION = "SELECT position FROM database_history WHERE id = %s"
-# No client has asked for the others, so they are not worth the pause of a merge.
+# Whether a move belongs to a RestoreObject request.
 _IS_RESTORE = f"""(body #> '{{set,tiering}}' ?| '{{restore_days,restored_until}}'
     OR body #>> '{{set,tiering,target}}' = '{STANDARD}'
     OR body #>> '{{set,tiering,next_level}}' = '{FREQUENT}')"""
+# No client has asked for the others, so they are not worth the pause of a merge.
 _OF_CLIENTS = f"""
 SELECT kind, bucket_id::text, key, body, c.xid::text::bigint, c.id FROM change c
   JOIN unnest(%s::text[], %s::bigint[]) t (xid, id) ON (c.xid, c.id) = (t.xid::xid8, t.id)
