@@ -145,9 +145,9 @@ class ClusterServers:
         self._roster = view.roster
         self._refuse_if_removed()
         if (view.roster.epoch, view.roster.recovering) != self._began_in:
-            is_standby = view.primary not in ("", self.site.name) and "patroni" in self._children
-            if view.roster.recovering and is_standby:
-                # The primary is about to stop too, and must not hand its role to this host.
+            if view.roster.recovering and "patroni" in self._children:
+                # The hosts may take longer to stop than the lease lasts, and none may be promoted
+                # meanwhile. It is killed, because in an orderly stop it would release the lease.
                 self._children.pop("patroni").finish(within_s=0)
             raise RestartNeeded
         if not self.is_paused:
@@ -161,9 +161,6 @@ class ClusterServers:
         """Patroni first, which hands the primary's role over while etcd still has this vote."""
         if self._former is not None:
             self._former.stop()
-        if self._roster.recovering and "patroni" in self._children:
-            # It would release the lease to a standby that has not paused yet.
-            self._children.pop("patroni").finish(within_s=0)
         self._stop_database()
         self._stop_redis()
         if self._plain is not None:
