@@ -9,6 +9,13 @@ HELD_S = 60.0
 COMPARING_S = 1.0
 
 
+def wait_if_commits_may_be_missing() -> None:
+    """Raises `NotYet` while a merge could still bring in newer settings."""
+    hold = holds.current()
+    if hold.ahead or hold.unverified or hold.awaited_members:
+        raise NotYet(f"{hold.problem} {hold.fix}", after_s=HELD_S)
+
+
 def wait_if_held() -> None:
     """Raises `NotYet` unless files may be collected.
 

@@ -17,6 +17,8 @@ from objects.services.tiers import moves
 from objects.tiers import copies, remote
 from objstore_core.base.io import bridge
 from objstore_core.base.names import new_id
+from objstore_core.jobs.step import NotYet
+from storage_nodes.cluster import holds
 from storage_nodes.models import Drive, Node, Zone
 from tests.support.commands import run_json
 from tests.support.in_process.boto import boto_client, refused
@@ -25,6 +27,7 @@ from tests.support.namespace import drained
 from tests.support.repository import REPOSITORY
 from tests.support.work import perform
 from workers.handlers.tiers.reencode import reencode
+from workers.handlers.tiers.transition import transition
 from workers.handlers.versions.lifecycle import lifecycle
 
 
@@ -34,6 +37,23 @@ def tiered(api, tmp_path, monkeypatch):
     made = Tiered(api, tmp_path / "tier")
     yield made
     made.forget()
+
+
+@pytest.mark.parametrize(
+    "hold", [holds.Hold([1], []), holds.Hold([], [1]), holds.Hold([], [], awaited_members=["b"])]
+)
+def test_nothing_moves_to_a_tier_that_a_missing_commit_may_have_moved(tiered, monkeypatch, hold):
+    tiered.put("a", tiered.cold)
+
+    with monkeypatch.context() as patch:
+        patch.setattr(holds, "current", lambda: hold)
+        with pytest.raises(NotYet, match="Nothing is collected"):
+            list(transition(f"local>{tiered.cold}", None, None))
+
+    assert tiered.blobs() == []
+    finish("transition")
+    assert tiered.blobs()
+    assert tiered.policies("a") == set()
 
 
 @pytest.mark.parametrize("size", [0, 10, len(CONTENT)])

@@ -20,6 +20,7 @@ from objstore_core.jobs import instance
 from objstore_core.jobs.catalogue import TRANSITION
 from objstore_core.jobs.step import Step
 from workers.helpers import lanes, moving
+from workers.helpers.holding import wait_if_commits_may_be_missing
 from workers.helpers.moving import LOCAL
 from workers.helpers.tier_place import TierPlace
 from workers.runtime.context import Context
@@ -42,6 +43,8 @@ def transition(subject: str, cursor: Any, context: Context) -> Iterator[Step]:
         tiers = (source, target) if is_remote else (source,)
         where, *values = _selection(source, target)
         steps = moving.run_lane(TRANSITION, moves.transition, cursor, tiers, where, *values)
+        if is_remote and source != target:
+            steps = _with_current_location(steps)
         # From a tier to itself, versions get local copies, which a copy of the store needs too.
         only_fetches = source == target and instance.is_copy()
         yield from _as_owner(target, steps) if is_remote and not only_fetches else steps
@@ -57,6 +60,14 @@ def transition(subject: str, cursor: Any, context: Context) -> Iterator[Step]:
         routes = _routes()
     failures = partial(moving.failures_since, TRANSITION)
     yield from lanes.coordinate(TRANSITION, routes, cursor, context, failures=failures)
+
+
+def _with_current_location(steps: Iterator[Step]) -> Iterator[Step]:
+    """A missing commit may have moved the tier, and a copy at the old place would be lost."""
+    wait_if_commits_may_be_missing()
+    for step in steps:
+        yield step
+        wait_if_commits_may_be_missing()
 
 
 def _as_owner(tier_name: str, steps: Iterator[Step]) -> Iterator[Step]:
