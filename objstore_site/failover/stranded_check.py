@@ -26,6 +26,7 @@ from objstore_site.failover.pending_mark import PendingMark
 from objstore_site.failover.site import Site
 from objstore_site.failover.stranded import Step
 from objstore_site.home import membership
+from objstore_site.home.drives import present_drives
 from objstore_site.system.complaint import Complaint
 from objstore_site.system.waiting import NotInTime, wait_until
 from storage_nodes.journal.checking.findings import JournalUnreachable, JournalUnusable
@@ -36,8 +37,8 @@ _UNMERGEABLE = (JournalUnusable, psycopg.InternalError, psycopg.ProgrammingError
 _TEMPORARY = (psycopg.Error, StoreError, JournalUnreachable, OSError)
 _DOES_NOT_START = (RuntimeError, ValueError, Complaint, NotInTime)
 _NO_SPACE = re.compile("No space left|quota exceeded")
-# A host's node waits for the comparison of its former copy, and may have the only readable journal.
-_ATTEMPTS, _RETRY_AFTER_S = 12, 5.0
+# Until a former copy counts as unreadable.
+_ATTEMPTS, _STARTS, _RETRY_AFTER_S = 12, 3, 5.0
 _REPLAYED_WITHIN_S = 900.0
 # The former copy replays its own WAL, and writes none.
 _READ_ONLY = {"primary_conninfo": "", "restore_command": "", "ssl": "off", "archive_mode": "off"}
@@ -103,8 +104,8 @@ def _compare_standby(site: Site) -> str:
             mark = changes.journal(standby, primary, difference)
             pending = PendingMark(mark=mark, is_journaled=True, restricts=difference.restricts)
             outcome = f"{_JOURNALED}, and the cluster merges them once every host answers."
-        except JournalUnreachable:
-            raise
+        except JournalUnreachable as why:
+            raise JournalUnreachable(_with_way_out(site, why)) from None
         except _UNMERGEABLE as why:
             pending, outcome = pending_mark.unmergeable(), _cannot_merge(why)
     pending_mark.write(site, pending)
@@ -120,7 +121,7 @@ def _compare_former_copy(site: Site) -> str:
         server.stop()
         (data / "standby.signal").touch(mode=0o644)
         server.settings |= wal.standby_limits(data)
-        server.start()
+        _start(server)
         wait_until(lambda: _is_replayed(server), what="its replay", timeout_s=_REPLAYED_WITHIN_S)
         for _ in range(_ATTEMPTS - 1):
             with suppress(*_TEMPORARY):
@@ -128,13 +129,26 @@ def _compare_former_copy(site: Site) -> str:
             time.sleep(_RETRY_AFTER_S)
         return _journal_former_copy(site, server)
     except (*_TEMPORARY, *_DOES_NOT_START) as why:
-        if isinstance(why, StoreError) or _NO_SPACE.search(str(why)):  # the copy is not at fault
-            way_out = f"To give up its last commits, stop this host and move {data} away."
-            sys.exit(f"{_one_line(why)} {way_out}")
+        if isinstance(why, StoreError | JournalUnreachable) or _NO_SPACE.search(str(why)):
+            sys.exit(_with_way_out(site, why))  # the copy is not at fault
         _connect_to_primary().close()  # unless the primary is what has failed
         return _hold(site, why)
     finally:
         server.stop()
+
+
+def _start(server: EmbeddedPostgres) -> None:
+    for _ in range(_STARTS - 1):
+        with suppress(RuntimeError):
+            return server.start()
+        server.stop()
+        time.sleep(_RETRY_AFTER_S)
+    return server.start()
+
+
+def _with_way_out(site: Site, why: Exception) -> str:
+    way_out = f"To give up its last commits, stop this host and move {site.home.database} away."
+    return f"{_one_line(why)} {way_out}"
 
 
 def _is_replayed(server: EmbeddedPostgres) -> bool:
@@ -150,7 +164,7 @@ def _journal_former_copy(site: Site, server: EmbeddedPostgres) -> str:
             if not difference.needs_merge:
                 return "The primary has everything that this host's former database has."
             clones.keep_after_swap(site)
-            mark = changes.journal(copy, primary, difference)
+            mark = changes.journal(copy, primary, difference, present_drives(site.config))
         except JournalUnreachable:
             raise
         except _UNMERGEABLE as why:

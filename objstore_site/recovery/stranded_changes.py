@@ -6,9 +6,11 @@ The store is running. `standby` is in a repeatable-read transaction, and gets no
 from __future__ import annotations
 
 import json
-from collections.abc import Collection, Mapping
+from collections.abc import Collection, Mapping, Sequence
+from contextlib import suppress
 from enum import Enum, auto
 from itertools import chain
+from pathlib import Path
 from typing import Any, NamedTuple
 from uuid import UUID
 
@@ -21,13 +23,15 @@ from objstore_core.base.config import config
 from objstore_core.base.db.conninfo import Connection
 from objstore_core.tenants.policy import recovered_keys
 from objstore_site.recovery import journal_tail
+from objstore_site.recovery.journal_source import AllDrives
 from storage_nodes.cluster import marking
 from storage_nodes.formats.shard_name import JournalName
 from storage_nodes.journal import files, newer_rules
 from storage_nodes.journal.checking import sources
 from storage_nodes.journal.checking.baseline import Baseline
-from storage_nodes.journal.checking.findings import JournalUnreachable
+from storage_nodes.journal.checking.findings import JournalUnreachable, JournalUnusable
 from storage_nodes.journal.format import Encoder, Entry, JournalHeader, Place
+from storage_nodes.journal.rebuild.directories import opened
 from storage_nodes.journal.rebuild.history import Visible
 from storage_nodes.node.history_mark import Mark
 from workers.handlers.journaling.journal import KEEP_DAYS, MOST_CHANGES
@@ -212,7 +216,10 @@ def _unjournaled(
     stores, silent = storage().stores, set[int]()
     if state["snapshot"] not in {name.number for name in run(files.listed(stores, silent))}:
         if {row[0] for row in primary.execute(_KNOWN_DRIVES)} - (stores.keys() - silent):
-            raise JournalUnreachable("A drive that may have this copy's journal does not answer.")
+            raise JournalUnreachable(
+                "A drive that may have this copy's journal does not answer. Start the missing"
+                " hosts, or remove them or their drives if they are lost."
+            )
         return set()
     journaled = journal_tail.read(copy, sources.Nodes(stores), state).keys
     return {one for one in recent if one.id not in journaled}
@@ -255,20 +262,21 @@ def _is_about(kind: str, body: dict[str, Any], versions: Collection[str]) -> boo
     return kind in _OF_VERSIONS and body["id"] in versions
 
 
-def journal(standby: Connection, primary: Connection, difference: Difference) -> Mark:
+def journal(
+    standby: Connection, primary: Connection, difference: Difference, unserved: Sequence[Path] = ()
+) -> Mark:
     """Journal the changes and mark one drive, which holds collection. Repeatable.
 
-    Raises `JournalUnusable` if the drives no longer have the standby's journal.
+    `unserved` are this host's drives, if its node is not running. Raises `JournalUnreachable` if
+    an absent drive may have the standby's journal, and `JournalUnusable` if no drive has it.
     """
     primary.execute(_TAKE_TURN)
     here = storage()
     source = sources.Nodes(here.stores)
-    baseline = Baseline(standby, source, lambda: None)
-    for _ in chain(baseline.rows(), baseline.changes()):
-        pass  # marks that no merge could follow would stop the store
+    snapshot = _find_journal(standby, primary, here.stores, unserved)
     [(state,)] = standby.execute("SELECT journal_baseline()")
     lineage, tail = UUID(state["lineage"]), journal_tail.read(standby, source, state)
-    last, snapshot = tail.end, Visible.parse(baseline.about["visible"])
+    last = tail.end
     changes = journal_tail.continuation(standby, state, tail, snapshot)
     edited = ((xid, row, _edited(payload, difference)) for xid, row, payload in changes)
     for batch in journal_tail.batches(one for one in edited if one[2]):
@@ -283,6 +291,31 @@ def journal(standby: Connection, primary: Connection, difference: Difference) ->
     mark = Mark(history=history, position=position, lineage=lineage, journaled=last.xid)
     mark_drives(primary, mark, 1)
     return mark
+
+
+def _find_journal(
+    copy: Connection, primary: Connection, stores: files.Stores, unserved: Sequence[Path]
+) -> Visible:
+    """What the snapshot of the copy's journal contains."""
+    with suppress(JournalUnusable):
+        return _verify_journal(copy, sources.Nodes(stores))
+    with opened(unserved) as own:
+        everywhere = AllDrives(primary, stores, own)
+        try:
+            return _verify_journal(copy, everywhere)
+        except JournalUnreachable:
+            drives = ", ".join(everywhere.absent) or "a drive that does not answer"
+            raise JournalUnreachable(
+                f"The journal that this copy needs for a merge may be on {drives}. Start the"
+                " missing hosts, or remove them or their drives if they are lost."
+            ) from None
+
+
+def _verify_journal(copy: Connection, source: sources.Source) -> Visible:
+    baseline = Baseline(copy, source, lambda: None)
+    for _ in chain(baseline.rows(), baseline.changes()):
+        pass  # marks that no merge could follow would stop the store
+    return Visible.parse(baseline.about["visible"])
 
 
 def mark_drives(primary: Connection, mark: Mark, drives: int) -> None:

@@ -103,6 +103,7 @@ def _degradation(cluster: dict[str, Any]) -> Iterator[Problem]:
         collection["refuses_requests"],
         collection.get("damage", ""),
         collection.get("awaited_members", ()),
+        collection.get("drives_unmergeable", ()),
     )
     if hold.refuses_requests:
         yield Problem(State.UNAVAILABLE, hold.problem, hold.fix, "collection-held")

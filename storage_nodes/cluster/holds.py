@@ -25,6 +25,8 @@ class Hold:
     damage: str = ""
     # The members that were away when the database last started.
     awaited_members: Sequence[str] = ()
+    # Those of the `ahead` drives whose mark is damaged, or stands for commits that cannot be read.
+    unmergeable: Sequence[int] = ()
 
     def __bool__(self) -> bool:
         return bool(self.is_critical or self.unverified or self.awaited_members)
@@ -54,6 +56,8 @@ class Hold:
     def fix(self) -> str:
         if self.damage:
             return _damage_fix()
+        if self.unmergeable:
+            return f"{self.loss} Run `objstore reconcile` to end the hold."
         if self.ahead:
             return "Run `objstore reconcile` to take that data in."
         if self.unverified:
@@ -66,11 +70,22 @@ class Hold:
             )
         return ""
 
+    @property
+    def loss(self) -> str:
+        """What a reconcile would give up; empty if nothing."""
+        if not self.unmergeable:
+            return ""
+        return (
+            f"The mark on {_listed(self.unmergeable)} is damaged, or stands for a member's database"
+            " that cannot be merged, whose last commits are then given up."
+        )
+
     def to_dict(self) -> dict[str, Any]:
         return {
             "held": bool(self),
             "drives_ahead": self.ahead,
             "drives_unverified": self.unverified,
+            "drives_unmergeable": list(self.unmergeable),
             "awaited_members": list(self.awaited_members),
             "refuses_requests": self.refuses_requests,
             "damage": self.damage,
@@ -83,12 +98,16 @@ def current() -> Hold:
     rows = DriveCoverage.objects.exclude(drive__state=Drive.State.REMOVED).order_by("pk")
     states = list(rows.exclude(state=State.COVERED).values_list("pk", "state"))
     damage = statements.one("SELECT damage FROM metadata_check") or ""
+    ahead = [drive for drive, state in states if state == State.AHEAD]
+    without_journal = rows.filter(pk__in=ahead, lineage=None, journal_number=None)
+    unmergeable = without_journal.exclude(has_newer_rules=True)  # see `history_compare`
     return Hold(
-        ahead=[drive for drive, state in states if state == State.AHEAD],
+        ahead=ahead,
         unverified=[drive for drive, state in states if state == State.UNVERIFIED],
         refuses_requests=bool(states or damage) and refuses_requests(),
         damage=damage,
         awaited_members=statements.one("SELECT history_awaited_members()"),
+        unmergeable=list(unmergeable.values_list("pk", flat=True)),
     )
 
 
@@ -130,5 +149,5 @@ def _damage_fix() -> str:
     return "Switch PostgreSQL to a standby, or run `objstore rebuild` on an empty database."
 
 
-def _listed(drives: list[int]) -> str:
+def _listed(drives: Sequence[int]) -> str:
     return f"{counted(len(drives), 'drive')} ({', '.join(map(str, drives))})"

@@ -84,6 +84,7 @@ def report_of(cluster, serving=SERVING):
         ),
         ("collection", {"drives_unverified": [2]}, "warning", 0, "could not see 1 drive"),
         ("collection", {"awaited_members": ["store2"]}, "warning", 0, "started without store2"),
+        ("collection", {"drives_ahead": [2], "drives_unmergeable": [2]}, "degraded", 3, "older"),
         ("stored", {"journal": {"drives": -1}}, "degraded", 3, "cannot be rebuilt"),
         ("segments", {"degraded": 1, "unreadable": 1}, "unavailable", 4, "cannot be read"),
         ("metadata", {"writes_blocked": True}, "unavailable", 4, "No standby"),

@@ -213,7 +213,8 @@ class Command(StoreCommand):
             text = f"No drive is known to have newer data. {hold.problem} {hold.fix}".strip()
             self.stdout.write(json.dumps({"changed": False}) if options["json"] else text)
             return
-        plan = f"{hold.problem} All hosts would pause while that data is taken in."
+        pause = "All hosts would pause while that data is taken in."
+        plan = f"{hold.problem} {pause} {hold.loss}".strip()
         if options["dry_run"]:
             document = {"changed": False, **hold.to_dict()}
             self.stdout.write(json.dumps(document) if options["json"] else plan)

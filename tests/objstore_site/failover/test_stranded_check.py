@@ -35,7 +35,7 @@ def test_its_last_page_is_compared(flushed, pages, expected):
 def site(tmp_path, monkeypatch):
     for name in ("EmbeddedPostgres", "wal", "wait_until", "time", "clones", "_mark"):
         monkeypatch.setattr(stranded_check, name, MagicMock())
-    for name in ("_connect_to_primary", "_connect_to_copy", "import_module"):
+    for name in ("_connect_to_primary", "_connect_to_copy", "import_module", "present_drives"):
         monkeypatch.setattr(stranded_check, name, MagicMock())
     stranded_check._connect_to_primary().__enter__().execute.return_value = [(True,)]
     return MagicMock(directory=tmp_path, home=MagicMock(database=tmp_path))
@@ -47,7 +47,13 @@ def fail_to_journal(effect):
 
 
 @pytest.mark.parametrize(
-    "error", [QuorumNotMet(), NodeUnreachable(), OSError(errno.ENOSPC, "No space left on device")]
+    "error",
+    [
+        QuorumNotMet(),
+        NodeUnreachable(),
+        JournalUnreachable(),
+        OSError(errno.ENOSPC, "No space left on device"),
+    ],
 )
 def test_a_former_copy_is_not_given_up_for_a_fault_of_the_cluster(site, error):
     fail_to_journal(error)
@@ -71,9 +77,15 @@ def test_a_former_copy_outlasts_a_drive_that_is_briefly_silent(site):
     assert "in the journal now" in stranded_check._compare_former_copy(site)
 
 
-@pytest.mark.parametrize("error", [JournalUnusable(), JournalUnreachable()])
-def test_a_former_copy_without_a_journal_holds_collection(site, error):
-    fail_to_journal(error)
+def test_a_former_copy_outlasts_a_server_that_is_killed_as_it_starts(site):
+    fail_to_journal(None)
+    stranded_check.EmbeddedPostgres().start.side_effect = [RuntimeError("It exited."), None]
+
+    assert "in the journal now" in stranded_check._compare_former_copy(site)
+
+
+def test_a_former_copy_without_a_journal_holds_collection(site):
+    fail_to_journal(JournalUnusable())
 
     assert "cannot be merged" in stranded_check._compare_former_copy(site)
     assert not pending_mark.read(site).is_journaled
@@ -82,7 +94,7 @@ def test_a_former_copy_without_a_journal_holds_collection(site, error):
 def test_a_standby_is_compared_again_if_a_drive_is_silent(site):
     fail_to_journal(JournalUnreachable())
 
-    with pytest.raises(JournalUnreachable):
+    with pytest.raises(JournalUnreachable, match="To give up its last commits"):
         stranded_check._compare_standby(site)
 
     assert pending_mark.read(site) is None

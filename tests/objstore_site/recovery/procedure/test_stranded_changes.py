@@ -1,6 +1,8 @@
 """The original stands for a standby, and the copy for a primary that has lost its last changes."""
 
+import json
 from unittest.mock import Mock
+from uuid import uuid4
 
 import msgspec
 import psycopg
@@ -18,6 +20,7 @@ from storage_nodes.journal.checking.findings import JournalUnreachable, JournalU
 from storage_nodes.journal.format import Place
 from storage_nodes.journal.rebuild import history
 from storage_nodes.journal.rebuild.directories import open_all
+from storage_nodes.node.history_mark import UNREADABLE
 from tests.support.journals import copy_changes, files, settle
 from tests.support.rebuilding import spill
 
@@ -378,7 +381,43 @@ def test_no_drive_is_marked_for_a_journal_that_is_gone(source, copy, marks):
     statements.changed("UPDATE journal_state SET snapshot = snapshot + 1000")
     before = files(source.storage)
 
-    with pytest.raises(JournalUnusable):
+    with pytest.raises(JournalUnusable) as raised:
         compare(source, stranded_changes.journal, Difference(True))
 
+    assert not isinstance(raised.value, JournalUnreachable)
     assert (files(source.storage), marks) == (before, [])
+
+
+def test_a_journal_on_absent_drives_is_awaited_and_one_on_its_own_is_read(source, copy, marks):
+    bucket = source.bucket("")
+    copy.fork()
+    source.do(bucket, "put", "last", b"abc")
+    settle()
+    paths = spill(source.storage, source.below / "own")
+    holders = {number for number, path in paths.items() if (path / "journal").exists()}
+    source.storage.lost |= holders
+
+    with pytest.raises(JournalUnreachable, match=f"may be on drive {min(holders)} of "):
+        compare(source, stranded_changes.journal, Difference(True))
+    assert not marks
+
+    compare(source, stranded_changes.journal, Difference(True), [paths[min(holders)]])
+
+    source.storage.lost.clear()
+    directories = open_all(list(spill(source.storage, source.below / "drives").values()))[0]
+    with psycopg.connect(source.target, autocommit=True) as connection:
+        procedure.run(connection, directories, procedure.Plan(cause=procedure.AUTOMATIC))
+    assert (copy.versions(), len(marks)) == ([("last", 3)], 1)
+
+
+@pytest.mark.parametrize("position", [UNREADABLE, 9])
+def test_the_hold_says_beforehand_that_a_reconcile_gives_commits_up(source, position):
+    drive, uuid = statements.rows("SELECT id, uuid::text FROM drive ORDER BY id LIMIT 1")[0]
+    seen = [{"uuid": uuid, "mark": {"history": str(uuid4()), "position": position}}]
+
+    statements.one("SELECT history_compare(%s::jsonb)", json.dumps(seen))
+
+    hold = holds.current().to_dict()
+    assert hold["drives_ahead"] == [drive]
+    assert hold["drives_unmergeable"] == ([drive] if position == UNREADABLE else [])
+    assert ("given up" in hold["reason"]) == (position == UNREADABLE)

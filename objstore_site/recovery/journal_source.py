@@ -1,0 +1,39 @@
+"""Every place in which a member's copy of the database can find its journal."""
+
+from __future__ import annotations
+
+from collections.abc import Iterator, Sequence
+
+from objstore_core.base.db.conninfo import Connection
+from storage_nodes.formats.shard_name import JournalName
+from storage_nodes.journal import files
+from storage_nodes.journal.checking import sources
+from storage_nodes.journal.rebuild.directories import Directory
+
+_OTHER_DRIVES = """
+SELECT d.id, n.name FROM drive d JOIN node n ON n.id = d.node_id
+ WHERE d.state <> 'removed' AND d.id <> ALL (%s) AND d.uuid <> ALL (%s) ORDER BY d.id
+"""
+
+
+class AllDrives:
+    """A `sources.Source` of the running nodes and of `own` drives, which no node serves.
+
+    It is complete only if no drive is absent. The `own` drives have negative numbers.
+    """
+
+    def __init__(self, primary: Connection, stores: files.Stores, own: Sequence[Directory]) -> None:
+        self._nodes, self._own = sources.Nodes(stores), sources.Directories(own)
+        found = primary.execute(_OTHER_DRIVES, [list(stores), [one.drive for one in own]])
+        self.absent = [f"drive {drive} of {node}" for drive, node in found]
+        self.is_complete = not self.absent
+
+    def list(self) -> dict[JournalName, set[int]]:
+        found = self._nodes.list()
+        self.is_complete = self._nodes.is_complete and not self.absent
+        for name, numbers in self._own.list().items():
+            found.setdefault(name, set()).update(~number for number in numbers)
+        return found
+
+    def read(self, name: JournalName, drive: int) -> Iterator[tuple[int, bytes]]:
+        return self._own.read(name, ~drive) if drive < 0 else self._nodes.read(name, drive)
