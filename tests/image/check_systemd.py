@@ -22,6 +22,7 @@ ExecStart=redis-server --save ""
 WantedBy=multi-user.target
 END
 pg_conftool set max_connections 500
+pg_conftool set port 5432  # the package takes another if this one is in use during the build
 systemctl enable --now postgresql redis-server
 runuser -u postgres -- psql -c "CREATE USER objstore REPLICATION PASSWORD 'secret'"
 runuser -u postgres -- createdb --owner=objstore --encoding=UTF8 --template=template0 objstore

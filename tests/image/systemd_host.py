@@ -51,6 +51,8 @@ class SystemdHost:
 
     def remove(self):
         podman("exec", self.name, "journalctl", "--no-pager", "--lines=300", check=False)
+        # A forced removal can race with Podman's own cleanup, and find /dev/shm still mounted.
+        podman("stop", "--ignore", "--time=0", self.name)
         podman("rm", "--force", "--ignore", "--time=0", self.name)
 
     def run(self, script):
