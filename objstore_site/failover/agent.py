@@ -28,6 +28,7 @@ from objstore_site.failover import (
     certificates,
     damage_mark,
     etcd,
+    former_copy,
     guards,
     members,
     other_stores,
@@ -302,6 +303,7 @@ class Agent:
         self._start_guard.observe(self._state)
         await self.positions.update_soon(self._state, self.roster.epoch)
         is_starting = is_member and not self._state.received_lsn
+        is_starting = is_starting and not former_copy.is_in_place(self.site, self.roster)
         self._recovery = startup_progress.observe(self.site.home.database) if is_starting else None
         async with self._changing:
             await self._read_etcd()
@@ -368,6 +370,7 @@ class Agent:
             reports=self._reports(),
             turn=(self._keys or {}).get(etcd.CLONING),
             is_awaited=self.site.name in awaited_members.recorded(self._keys or {}),
+            has_former_copy=is_silent and former_copy.is_in_place(self.site, self.roster),
             work=(self._recovery, startup_progress.copying_work(data)) if is_silent else None,
         )
 

@@ -67,10 +67,20 @@ class FormerCopy:
         return bool(was_absent) or self._site.awaited_file.exists()
 
 
-def _exists(site: Site, roster: Roster) -> bool:
+def is_in_place(site: Site, roster: Roster) -> bool:
+    """Whether the data directory still holds a former copy."""
+    return _has_former_epoch(site, roster) and data_directory.has_database(site)
+
+
+def _has_former_epoch(site: Site, roster: Roster) -> bool:
+    if not roster.epoch or roster.anchor == site.name:
+        return False
     # A host that has run etcd in this epoch may be needed to elect the primary.
-    is_current = data_directory.epoch(site) == roster.epoch or site.etcd_data(roster).exists()
-    if not roster.epoch or roster.anchor == site.name or is_current:
+    return data_directory.epoch(site) != roster.epoch and not site.etcd_data(roster).exists()
+
+
+def _exists(site: Site, roster: Roster) -> bool:
+    if not _has_former_epoch(site, roster):
         return False
     if not roster.recovering:
         database_path.finish_move(site.home.database_entry)

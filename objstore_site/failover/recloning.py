@@ -31,6 +31,10 @@ _UNREADABLE_S, _FAILED_STARTS = 30.0, 5
 _TEST_EVERY_S = 3.0
 _RETRY_AFTER_S = 60.0
 _STOPPED_WITHIN_S = 180.0
+_AWAITS_COMPARISON = (
+    "Its database from before the recovery is compared with the primary first. If that takes long,"
+    " logs/comparison.log there says why."
+)
 
 
 @dataclass(frozen=True, kw_only=True)
@@ -45,6 +49,8 @@ class Observation:
     turn: Entry | None
     # Whether collection is held for this copy, which may have the last commits.
     is_awaited: bool = False
+    # Whether the data directory is from before a recovery, and the runner has yet to compare it.
+    has_former_copy: bool = False
     # Changes while a recovery, a rewind or a first clone advances.
     work: object = None
 
@@ -82,6 +88,8 @@ class Recloner:
                 fate = f"kept in {kept}" if kept else "deleted"
                 log.warning("The clone is streaming, so the copy that it replaced is %s", fate)
             await self._give_up(now, "")
+        elif now.has_former_copy:
+            await self._give_up(now, _AWAITS_COMPARISON)
         elif now.own.is_failover_paused:
             await self._give_up(now, "It is not cloned again while Patroni is paused.")
         elif primary is None and self.is_cloning:

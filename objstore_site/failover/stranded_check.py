@@ -30,6 +30,7 @@ from objstore_site.home.drives import present_drives
 from objstore_site.system.complaint import Complaint
 from objstore_site.system.waiting import NotInTime, wait_until
 from storage_nodes.journal.checking.findings import JournalUnreachable, JournalUnusable
+from storage_nodes.journal.rebuild.directories import opened
 
 _CHANGES = "objstore_site.recovery.stranded_changes"
 _JOURNALED = "This host has changes that the primary lacks. They are in the journal now"
@@ -158,13 +159,18 @@ def _is_replayed(server: EmbeddedPostgres) -> bool:
 
 def _journal_former_copy(site: Site, server: EmbeddedPostgres) -> str:
     changes = import_module(_CHANGES)
-    with _connect_to_primary() as primary, _connect_to_copy(server.sockets) as copy:
+    with (
+        _connect_to_primary() as primary,
+        _connect_to_copy(server.sockets) as copy,
+        opened(present_drives(site.config)) as own,
+    ):
         try:
-            difference = changes.compare_former(copy, primary, has_journaled=clones.is_kept(site))
+            is_kept = clones.is_kept(site)
+            difference = changes.compare_former(copy, primary, own, has_journaled=is_kept)
             if not difference.needs_merge:
                 return "The primary has everything that this host's former database has."
             clones.keep_after_swap(site)
-            mark = changes.journal(copy, primary, difference, present_drives(site.config))
+            mark = changes.journal(copy, primary, difference, own)
         except JournalUnreachable:
             raise
         except _UNMERGEABLE as why:

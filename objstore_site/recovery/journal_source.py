@@ -8,6 +8,7 @@ from objstore_core.base.db.conninfo import Connection
 from storage_nodes.formats.shard_name import JournalName
 from storage_nodes.journal import files
 from storage_nodes.journal.checking import sources
+from storage_nodes.journal.checking.findings import JournalUnreachable
 from storage_nodes.journal.rebuild.directories import Directory
 
 _OTHER_DRIVES = """
@@ -23,17 +24,25 @@ class AllDrives:
     """
 
     def __init__(self, primary: Connection, stores: files.Stores, own: Sequence[Directory]) -> None:
-        self._nodes, self._own = sources.Nodes(stores), sources.Directories(own)
+        self.served, self._own = sources.Nodes(stores), sources.Directories(own)
         found = primary.execute(_OTHER_DRIVES, [list(stores), [one.drive for one in own]])
-        self.absent = [f"drive {drive} of {node}" for drive, node in found]
-        self.is_complete = not self.absent
+        self._absent = [f"drive {drive} of {node}" for drive, node in found]
+        self.is_complete = not self._absent
 
     def list(self) -> dict[JournalName, set[int]]:
-        found = self._nodes.list()
-        self.is_complete = self._nodes.is_complete and not self.absent
+        found = self.served.list()
+        self.is_complete = self.served.is_complete and not self._absent
         for name, numbers in self._own.list().items():
             found.setdefault(name, set()).update(~number for number in numbers)
         return found
 
     def read(self, name: JournalName, drive: int) -> Iterator[tuple[int, bytes]]:
-        return self._own.read(name, ~drive) if drive < 0 else self._nodes.read(name, drive)
+        return self._own.read(name, ~drive) if drive < 0 else self.served.read(name, drive)
+
+    def unreachable(self) -> JournalUnreachable:
+        """The error for a journal that was not found, although the search was incomplete."""
+        drives = ", ".join(self._absent) or "a drive that does not answer"
+        return JournalUnreachable(
+            f"The journal that this copy needs for a merge may be on {drives}. Start the missing"
+            " hosts, or remove them or their drives if they are lost."
+        )

@@ -36,7 +36,7 @@ class Tail(NamedTuple):
     keys: dict[int, str | None]
 
 
-def read(copy: Connection, source: sources.Nodes, state: dict[str, Any]) -> Tail:
+def read(copy: Connection, source: sources.Source, state: dict[str, Any]) -> Tail:
     """Raises `JournalUnreachable` if a file is on no drive that answers."""
     wanted = {row[0] for row in copy.execute(_IDS_AFTER, [str(state["xid"]), state["id"]])}
     found, lineage = source.list(), UUID(state["lineage"])
@@ -91,7 +91,7 @@ def _changes(copy: Connection, after: Place) -> Iterator[Change]:
 
 
 def _entries(
-    source: sources.Nodes, name: JournalName, drives: set[int], lineage: UUID
+    source: sources.Source, name: JournalName, drives: set[int], lineage: UUID
 ) -> list[Entry]:
     """Empty for a file of another lineage, and for one without an intact copy."""
     is_unreachable = False

@@ -10,7 +10,6 @@ from collections.abc import Collection, Mapping, Sequence
 from contextlib import suppress
 from enum import Enum, auto
 from itertools import chain
-from pathlib import Path
 from typing import Any, NamedTuple
 from uuid import UUID
 
@@ -31,7 +30,7 @@ from storage_nodes.journal.checking import sources
 from storage_nodes.journal.checking.baseline import Baseline
 from storage_nodes.journal.checking.findings import JournalUnreachable, JournalUnusable
 from storage_nodes.journal.format import Encoder, Entry, JournalHeader, Place
-from storage_nodes.journal.rebuild.directories import opened
+from storage_nodes.journal.rebuild.directories import Directory
 from storage_nodes.journal.rebuild.history import Visible
 from storage_nodes.node.history_mark import Mark
 from workers.handlers.journaling.journal import KEEP_DAYS, MOST_CHANGES
@@ -43,10 +42,6 @@ _THEIRS = "unnest(%(xids)s::text[], %(ids)s::bigint[], %(times)s::timestamptz[])
 _LACKING = f"""
 SELECT xid, id, t.at > now() - make_interval(days => %(days)s) FROM {_THEIRS}
  WHERE NOT EXISTS (SELECT FROM change c WHERE (c.xid, c.id, c.at) = (t.xid::xid8, t.id, t.at))
-"""
-_KNOWN_DRIVES = """
-SELECT id FROM drive d WHERE state <> 'removed' AND NOT EXISTS (
-    SELECT FROM drive_coverage WHERE drive_id = d.id AND journal_number IS NOT NULL)
 """
 _HISTORY = "SELECT id FROM database_history WHERE is_current"
 _POSITION = "SELECT position FROM database_history WHERE id = %s"
@@ -119,11 +114,13 @@ def compare(
     """Which of the last changes of a member's copy the primary lacks."""
     theirs, missing = _missing(standby, primary)
     lacking = [place for place, is_recent in missing.items() if is_recent or is_awaited]
-    return _difference(standby, primary, origin, theirs, lacking, lacking)
+    return _difference(standby, primary, origin, theirs, lacking, lacking, own=())
 
 
-def compare_former(copy: Connection, primary: Connection, *, has_journaled: bool) -> Difference:
-    """The same for a copy from before a recovery.
+def compare_former(
+    copy: Connection, primary: Connection, own: Sequence[Directory] = (), *, has_journaled: bool
+) -> Difference:
+    """The same for a copy from before a recovery, whose node does not serve its `own` drives yet.
 
     `has_journaled` if the journal may end with what an earlier attempt has taken from this copy.
     """
@@ -133,10 +130,11 @@ def compare_former(copy: Connection, primary: Connection, *, has_journaled: bool
     if lacking and not any(one.xid >= position and one not in missing for one in places):
         # A recovery has no rows for the changes that it took from the journal, or took back. Its
         # position alone is no evidence, because it also accepts marks beyond the journal.
-        unjournaled = _unjournaled(copy, primary, lacking, has_journaled)
+        drives = AllDrives(primary, storage().stores, own)
+        unjournaled = _unjournaled(copy, primary, drives, lacking, has_journaled)
         lacking = [one for one in missing if one.xid > position or one in unjournaled]
     # The merge goes by that position too, and would not keep a replaced write below it.
-    return _difference(copy, primary, Origin.PRIMARY, theirs, list(missing), lacking)
+    return _difference(copy, primary, Origin.PRIMARY, theirs, list(missing), lacking, own=own)
 
 
 def _difference(
@@ -146,6 +144,8 @@ def _difference(
     theirs: dict[str, list[Any]],
     missing: list[Place],
     lacking: list[Place],
+    *,
+    own: Sequence[Directory],
 ) -> Difference:
     """`lacking` are those of the `missing` changes that the primary may never have had."""
     if not lacking:
@@ -157,11 +157,12 @@ def _difference(
         wanted = {"buckets": list(buckets), "keys": list(keys)}
         wanted["histories"] = [row[0] for row in standby.execute("SELECT id FROM database_history")]
         oldest = {"xid": theirs["xids"][-1], "id": theirs["ids"][-1]}
-        for own in map(_Change._make, primary.execute(_OWN_CHANGES, theirs | wanted | oldest)):
-            later.setdefault((own.bucket, own.key), []).append(own)
+        for one in map(_Change._make, primary.execute(_OWN_CHANGES, theirs | wanted | oldest)):
+            later.setdefault((one.bucket, one.key), []).append(one)
     changes = _of_clients(standby, lacking)
-    for key in _journaled_keys(standby, changes) if later else ():
-        later.pop(key, None)  # what follows a write in the journal must stay as it is
+    if later:
+        for key in _journaled_keys(standby, AllDrives(primary, storage().stores, own), changes):
+            later.pop(key, None)  # what follows a write in the journal must stay as it is
     superseded, displaced = _overwritten(unversioned, later, origin)
     obsolete = sum(
         one.is_of_null_version and (one.bucket, one.key) in later
@@ -173,13 +174,15 @@ def _difference(
     return Difference(needs_merge, any(map(_may_restrict, changes)), superseded, displaced)
 
 
-def _journaled_keys(copy: Connection, changes: list[_Change]) -> set[tuple[str, str]]:
+def _journaled_keys(
+    copy: Connection, drives: AllDrives, changes: list[_Change]
+) -> set[tuple[str, str]]:
     """The buckets and keys under which the journal already has one of these writes."""
     [(state,)] = copy.execute("SELECT journal_baseline()")
     if state is None:
         return set()
     recorded = Place(int(state["xid"]), state["id"])
-    keys = journal_tail.read(copy, sources.Nodes(storage().stores), state).keys
+    keys = journal_tail.read(copy, drives, state).keys
     return {
         (one.bucket, one.key)
         for one in changes
@@ -204,25 +207,29 @@ def _of_clients(standby: Connection, places: list[Place]) -> list[_Change]:
 
 
 def _unjournaled(
-    copy: Connection, primary: Connection, places: list[Place], has_journaled: bool
+    copy: Connection,
+    primary: Connection,
+    drives: AllDrives,
+    places: list[Place],
+    has_journaled: bool,
 ) -> set[Place]:
-    """Those that the copy's journal lacks. None do if later snapshots have replaced its own."""
+    """Those that the recovery may not have found in the copy's journal."""
     [(state,)] = copy.execute("SELECT journal_baseline()")
     if state is None:
         return set(places)
     recent = {one for one in places if one > Place(int(state["xid"]), state["id"])}
-    if has_journaled:
+    if has_journaled or not recent:
         return recent
-    stores, silent = storage().stores, set[int]()
-    if state["snapshot"] not in {name.number for name in run(files.listed(stores, silent))}:
-        if {row[0] for row in primary.execute(_KNOWN_DRIVES)} - (stores.keys() - silent):
-            raise JournalUnreachable(
-                "A drive that may have this copy's journal does not answer. Start the missing"
-                " hosts, or remove them or their drives if they are lost."
-            )
-        return set()
-    journaled = journal_tail.read(copy, sources.Nodes(stores), state).keys
-    return {one for one in recent if one.id not in journaled}
+    if state["snapshot"] in {name.number for name in drives.served.list()}:
+        journaled = journal_tail.read(copy, drives.served, state).keys
+        return {one for one in recent if one.id not in journaled}
+    if state["snapshot"] in {name.number for name in drives.list()}:
+        return recent
+    if not drives.is_complete:
+        raise drives.unreachable()
+    # Later snapshots may have replaced it, but they replace none during a hold.
+    [(is_held,)] = primary.execute("SELECT history_is_in_doubt()")
+    return recent if is_held else set()
 
 
 def _position(standby: Connection, primary: Connection) -> tuple[UUID, int]:
@@ -263,17 +270,17 @@ def _is_about(kind: str, body: dict[str, Any], versions: Collection[str]) -> boo
 
 
 def journal(
-    standby: Connection, primary: Connection, difference: Difference, unserved: Sequence[Path] = ()
+    standby: Connection, primary: Connection, difference: Difference, own: Sequence[Directory] = ()
 ) -> Mark:
     """Journal the changes and mark one drive, which holds collection. Repeatable.
 
-    `unserved` are this host's drives, if its node is not running. Raises `JournalUnreachable` if
-    an absent drive may have the standby's journal, and `JournalUnusable` if no drive has it.
+    `own` are this host's drives, if its node is not running. Raises `JournalUnreachable` if an
+    absent drive may have the standby's journal, and `JournalUnusable` if no drive has it.
     """
     primary.execute(_TAKE_TURN)
     here = storage()
-    source = sources.Nodes(here.stores)
-    snapshot = _find_journal(standby, primary, here.stores, unserved)
+    source = AllDrives(primary, here.stores, own)
+    snapshot = _find_journal(standby, source)
     [(state,)] = standby.execute("SELECT journal_baseline()")
     lineage, tail = UUID(state["lineage"]), journal_tail.read(standby, source, state)
     last = tail.end
@@ -293,22 +300,14 @@ def journal(
     return mark
 
 
-def _find_journal(
-    copy: Connection, primary: Connection, stores: files.Stores, unserved: Sequence[Path]
-) -> Visible:
+def _find_journal(copy: Connection, drives: AllDrives) -> Visible:
     """What the snapshot of the copy's journal contains."""
-    with suppress(JournalUnusable):
-        return _verify_journal(copy, sources.Nodes(stores))
-    with opened(unserved) as own:
-        everywhere = AllDrives(primary, stores, own)
-        try:
-            return _verify_journal(copy, everywhere)
-        except JournalUnreachable:
-            drives = ", ".join(everywhere.absent) or "a drive that does not answer"
-            raise JournalUnreachable(
-                f"The journal that this copy needs for a merge may be on {drives}. Start the"
-                " missing hosts, or remove them or their drives if they are lost."
-            ) from None
+    with suppress(JournalUnusable):  # other drives may have the remains of a failed snapshot
+        return _verify_journal(copy, drives.served)
+    try:
+        return _verify_journal(copy, drives)
+    except JournalUnreachable:
+        raise drives.unreachable() from None
 
 
 def _verify_journal(copy: Connection, source: sources.Source) -> Visible:

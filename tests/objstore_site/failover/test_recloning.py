@@ -42,16 +42,18 @@ async def test_a_clone_is_given_up_for_another_primary_but_not_for_a_late_report
     monkeypatch.setattr(recloning, "_STUCK_S", -1)
     roster, recloner = site.stored_roster(), recloning.Recloner(site, etcd)
 
-    async def is_cloning_with(name):
+    async def is_cloning_with(name, **facts):
         primary = Report(profile=Profile(name=name, address=name), roster=roster) if name else None
         own = Report(profile=site.profile, roster=roster, has_quorum=True)
         await recloner.check(
             recloning.Observation(
-                state=DatabaseState(), own=own, primary=primary, reports={}, turn=etcd.turn
+                state=DatabaseState(), own=own, primary=primary, reports={}, turn=etcd.turn, **facts
             )
         )
         return recloner.is_cloning and etcd.turn is not None
 
+    assert not await is_cloning_with("b", has_former_copy=True)
+    assert "comparison.log" in recloner.activity
     assert await is_cloning_with("b")
     assert await is_cloning_with(None)
     assert await is_cloning_with("b")

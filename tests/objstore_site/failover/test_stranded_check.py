@@ -33,7 +33,7 @@ def test_its_last_page_is_compared(flushed, pages, expected):
 
 @pytest.fixture
 def site(tmp_path, monkeypatch):
-    for name in ("EmbeddedPostgres", "wal", "wait_until", "time", "clones", "_mark"):
+    for name in ("EmbeddedPostgres", "wal", "wait_until", "time", "clones", "_mark", "opened"):
         monkeypatch.setattr(stranded_check, name, MagicMock())
     for name in ("_connect_to_primary", "_connect_to_copy", "import_module", "present_drives"):
         monkeypatch.setattr(stranded_check, name, MagicMock())

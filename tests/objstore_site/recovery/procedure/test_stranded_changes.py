@@ -51,6 +51,11 @@ def needs_merge(source, origin=Origin.STANDBY, **options):
 
 def merge(source, origin):
     compare(source, stranded_changes.journal, compare(source, stranded_changes.compare, origin))
+    take_in(source)
+
+
+def take_in(source):
+    source.storage.lost.clear()
     directories = open_all(list(spill(source.storage, source.below / "drives").values()))[0]
     with psycopg.connect(source.target, autocommit=True) as connection:
         procedure.run(connection, directories, procedure.Plan(cause=procedure.AUTOMATIC))
@@ -393,21 +398,84 @@ def test_a_journal_on_absent_drives_is_awaited_and_one_on_its_own_is_read(source
     copy.fork()
     source.do(bucket, "put", "last", b"abc")
     settle()
-    paths = spill(source.storage, source.below / "own")
-    holders = {number for number, path in paths.items() if (path / "journal").exists()}
-    source.storage.lost |= holders
+    own = stop_serving_the_journal(source)[:1]
 
-    with pytest.raises(JournalUnreachable, match=f"may be on drive {min(holders)} of "):
+    with pytest.raises(JournalUnreachable, match=f"on drive {min(source.storage.lost)} of "):
         compare(source, stranded_changes.journal, Difference(True))
     assert not marks
 
-    compare(source, stranded_changes.journal, Difference(True), [paths[min(holders)]])
+    compare(source, stranded_changes.journal, Difference(True), own)
 
-    source.storage.lost.clear()
-    directories = open_all(list(spill(source.storage, source.below / "drives").values()))[0]
-    with psycopg.connect(source.target, autocommit=True) as connection:
-        procedure.run(connection, directories, procedure.Plan(cause=procedure.AUTOMATIC))
+    take_in(source)
     assert (copy.versions(), len(marks)) == ([("last", 3)], 1)
+
+
+def stop_serving_the_journal(source):
+    """Returns the drives that have it, as directories."""
+    settle()
+    paths = spill(source.storage, source.below / "own")
+    holders = {number: path for number, path in paths.items() if (path / "journal").exists()}
+    source.storage.lost |= set(holders)
+    return open_all(list(holders.values()))[0]
+
+
+def test_a_journal_on_unserved_drives_does_not_count_as_replaced(source, copy):
+    bucket = source.bucket("")
+    copy.fork()
+    credentials.disable(bucket.access_key)
+    copy.sql("DELETE FROM change")
+    copy.sql("UPDATE database_history SET position = position + 1000")
+    own = stop_serving_the_journal(source)
+    copy.sql(
+        "INSERT INTO drive_coverage (drive_id, state, journal_number)"
+        " SELECT unnest(%s), 'unverified', 1 ON CONFLICT (drive_id) DO NOTHING",
+        list(source.storage.lost),
+    )
+
+    with pytest.raises(JournalUnreachable):
+        compare(source, stranded_changes.compare_former, has_journaled=False)
+    found = compare(source, stranded_changes.compare_former, own[:1], has_journaled=False)
+
+    assert (found.needs_merge, found.restricts) == (True, True)
+
+
+@pytest.mark.parametrize("is_held", [False, True])
+def test_a_host_never_waits_for_its_own_drives(source, copy, is_held):
+    bucket = source.bucket("")
+    copy.fork()
+    credentials.disable(bucket.access_key)
+    copy.sql("DELETE FROM change; DELETE FROM drive_coverage")
+    copy.sql("UPDATE database_history SET position = position + 1000")
+    statements.changed("UPDATE journal_state SET snapshot = snapshot - 1")
+    own = stop_serving_the_journal(source)
+    for number, drive in zip(sorted(source.storage.lost), own, strict=True):
+        copy.sql("UPDATE drive SET uuid = %s WHERE id = %s", drive.drive, number)
+    if is_held:
+        copy.sql("INSERT INTO drive_coverage (drive_id, state) SELECT id, 'unverified' FROM drive")
+
+    found = compare(source, stranded_changes.compare_former, own, has_journaled=False)
+
+    assert found.needs_merge == is_held
+
+
+def test_a_write_that_only_its_own_drives_have_journaled_is_not_contradicted(source, copy, marks):
+    bucket = source.bucket("")
+    source.do(bucket, "put", "key", b"a")
+    copy.fork()
+    state = journal_state()
+    source.do(bucket, "put", "key", b"ab")
+    copy_changes()
+    set_journal_state(state)
+    source.do(bucket, "put", "other", b"abcd")
+    with copy.in_copy(bucket) as here:
+        source.do(here, "put", "key", b"abc")
+    own = stop_serving_the_journal(source)
+
+    found = compare(source, stranded_changes.compare_former, own, has_journaled=False)
+    compare(source, stranded_changes.journal, found, own)
+
+    take_in(source)
+    assert sorted(size for _, size in copy.versions()) == [2, 3, 4]
 
 
 @pytest.mark.parametrize("position", [UNREADABLE, 9])
