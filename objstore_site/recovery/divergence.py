@@ -26,7 +26,7 @@ SELECT id, first_change, lineage FROM database_history o
  WHERE number > 0 AND NOT EXISTS (SELECT FROM later.database_history t WHERE t.id = o.id)
  ORDER BY number
 """
-_HAS_BEGINNING = """
+HAS_BEGINNING = """
 SELECT EXISTS (SELECT FROM change WHERE kind = 'configuration'
     AND body @> jsonb_build_object('table', 'database_history', 'operation', 'insert',
                                    'row', jsonb_build_object('id', %s::uuid)))
@@ -109,7 +109,7 @@ def find(stage: Staged) -> None:
     journal = stage.journal
     own = own_histories(stage)
     fork, first_change, fork_lineage = own[0] if own else (None, None, None)
-    if fork and not stage.run(_HAS_BEGINNING, fork)[0][0]:
+    if fork and not stage.run(HAS_BEGINNING, fork)[0][0]:
         raise ConfigurationError(
             "This database no longer has all of its changes since the histories diverged, so they"
             " cannot be merged. Nothing was changed. `objstore reconcile --discard` moves the"

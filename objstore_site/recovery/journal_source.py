@@ -26,12 +26,13 @@ class AllDrives:
     def __init__(self, primary: Connection, stores: files.Stores, own: Sequence[Directory]) -> None:
         self.served, self._own = sources.Nodes(stores), sources.Directories(own)
         found = primary.execute(_OTHER_DRIVES, [list(stores), [one.drive for one in own]])
-        self._absent = [f"drive {drive} of {node}" for drive, node in found]
-        self.is_complete = not self._absent
+        # Each with the name of its node.
+        self.absent: dict[int, str] = dict(found.fetchall())
+        self.is_complete = not self.absent
 
     def list(self) -> dict[JournalName, set[int]]:
         found = self.served.list()
-        self.is_complete = self.served.is_complete and not self._absent
+        self.is_complete = self.served.is_complete and not self.absent
         for name, numbers in self._own.list().items():
             found.setdefault(name, set()).update(~number for number in numbers)
         return found
@@ -41,7 +42,8 @@ class AllDrives:
 
     def unreachable(self) -> JournalUnreachable:
         """The error for a journal that was not found, although the search was incomplete."""
-        drives = ", ".join(self._absent) or "a drive that does not answer"
+        named = ", ".join(f"drive {drive} of {node}" for drive, node in self.absent.items())
+        drives = named or "a drive that does not answer"
         return JournalUnreachable(
             f"The journal that this copy needs for a merge may be on {drives}. Start the missing"
             " hosts, or remove them or their drives if they are lost."

@@ -21,7 +21,7 @@ from buckets.storage_classes import STANDARD
 from objstore_core.base.config import config
 from objstore_core.base.db.conninfo import Connection
 from objstore_core.tenants.policy import recovered_keys
-from objstore_site.recovery import journal_tail
+from objstore_site.recovery import ancestry, journal_tail
 from objstore_site.recovery.journal_source import AllDrives
 from storage_nodes.cluster import marking
 from storage_nodes.formats.shard_name import JournalName
@@ -42,6 +42,10 @@ _THEIRS = "unnest(%(xids)s::text[], %(ids)s::bigint[], %(times)s::timestamptz[])
 _LACKING = f"""
 SELECT xid, id, t.at > now() - make_interval(days => %(days)s) FROM {_THEIRS}
  WHERE NOT EXISTS (SELECT FROM change c WHERE (c.xid, c.id, c.at) = (t.xid::xid8, t.id, t.at))
+"""
+_KNOWN_DRIVES = """
+SELECT id FROM drive d WHERE state <> 'removed' AND NOT EXISTS (
+    SELECT FROM drive_coverage WHERE drive_id = d.id AND journal_number IS NOT NULL)
 """
 _HISTORY = "SELECT id FROM database_history WHERE is_current"
 _POSITION = "SELECT position FROM database_history WHERE id = %s"
@@ -130,8 +134,11 @@ def compare_former(
     if lacking and not any(one.xid >= position and one not in missing for one in places):
         # A recovery has no rows for the changes that it took from the journal, or took back. Its
         # position alone is no evidence, because it also accepts marks beyond the journal.
-        drives = AllDrives(primary, storage().stores, own)
-        unjournaled = _unjournaled(copy, primary, drives, lacking, has_journaled)
+        if len(missing) == len(theirs["ids"]) and ancestry.has_gone_on(copy, primary):
+            unjournaled = set[Place]()  # it had them, and has since been trimmed or rebuilt
+        else:
+            drives = AllDrives(primary, storage().stores, own)
+            unjournaled = _unjournaled(copy, primary, drives, lacking, has_journaled)
         lacking = [one for one in missing if one.xid > position or one in unjournaled]
     # The merge goes by that position too, and would not keep a replaced write below it.
     return _difference(copy, primary, Origin.PRIMARY, theirs, list(missing), lacking, own=own)
@@ -223,13 +230,12 @@ def _unjournaled(
     if state["snapshot"] in {name.number for name in drives.served.list()}:
         journaled = journal_tail.read(copy, drives.served, state).keys
         return {one for one in recent if one.id not in journaled}
-    if state["snapshot"] in {name.number for name in drives.list()}:
+    if ancestry.has_kept_journal(primary, state["number"]):
         return recent
-    if not drives.is_complete:
+    known = {row[0] for row in primary.execute(_KNOWN_DRIVES)}
+    if known & drives.absent.keys() or not drives.served.is_complete:
         raise drives.unreachable()
-    # Later snapshots may have replaced it, but they replace none during a hold.
-    [(is_held,)] = primary.execute("SELECT history_is_in_doubt()")
-    return recent if is_held else set()
+    return set()  # later snapshots have replaced it, even if an absent drive still has it
 
 
 def _position(standby: Connection, primary: Connection) -> tuple[UUID, int]:
@@ -275,8 +281,10 @@ def journal(
     """Journal the changes and mark one drive, which holds collection. Repeatable.
 
     `own` are this host's drives, if its node is not running. Raises `JournalUnreachable` if an
-    absent drive may have the standby's journal, and `JournalUnusable` if no drive has it.
+    absent drive may have the standby's journal, and `JournalUnusable` if no merge is possible.
     """
+    if not ancestry.has_own_changes(standby, primary):
+        raise JournalUnusable("The primary no longer has all its changes since they diverged.")
     primary.execute(_TAKE_TURN)
     here = storage()
     source = AllDrives(primary, here.stores, own)

@@ -419,28 +419,62 @@ def stop_serving_the_journal(source):
     return open_all(list(holders.values()))[0]
 
 
-def test_a_journal_on_unserved_drives_does_not_count_as_replaced(source, copy):
+@pytest.mark.parametrize("has_drives", [False, True])
+@pytest.mark.parametrize(("later_files", "is_replaced"), [(0, False), (1, False), (2, True)])
+def test_an_unserved_journal_counts_as_replaced_only_if_the_recovery_knew_later_files(
+    source, copy, has_drives, later_files, is_replaced
+):
     bucket = source.bucket("")
     copy.fork()
     credentials.disable(bucket.access_key)
     copy.sql("DELETE FROM change")
     copy.sql("UPDATE database_history SET position = position + 1000")
-    own = stop_serving_the_journal(source)
+    own = stop_serving_the_journal(source)[: int(has_drives)]
     copy.sql(
         "INSERT INTO drive_coverage (drive_id, state, journal_number)"
-        " SELECT unnest(%s), 'unverified', 1 ON CONFLICT (drive_id) DO NOTHING",
+        " SELECT unnest(%s), 'unverified', %s",
         list(source.storage.lost),
+        statements.one("SELECT number FROM journal_state") + later_files,
     )
 
-    with pytest.raises(JournalUnreachable):
-        compare(source, stranded_changes.compare_former, has_journaled=False)
-    found = compare(source, stranded_changes.compare_former, own[:1], has_journaled=False)
+    found = compare(source, stranded_changes.compare_former, own, has_journaled=False)
 
-    assert (found.needs_merge, found.restricts) == (True, True)
+    assert (found.needs_merge, found.restricts) == (not is_replaced, not is_replaced)
 
 
-@pytest.mark.parametrize("is_held", [False, True])
-def test_a_host_never_waits_for_its_own_drives(source, copy, is_held):
+@pytest.mark.parametrize(
+    ("cause", "is_trimmed", "expected"),
+    [("start", True, False), ("start", False, True), ("rebuild", True, True)],
+)
+def test_a_copy_that_the_cluster_has_left_behind_is_not_merged(
+    source, copy, cause, is_trimmed, expected
+):
+    bucket = source.bucket("")
+    copy.fork()
+    source.do(bucket, "put", "key", b"a")
+    if is_trimmed:
+        copy.sql("DELETE FROM change")
+    copy.sql("UPDATE database_history SET position = position + 1000")
+    copy.sql("SELECT history_begin(%s)", cause)
+
+    found = compare(source, stranded_changes.compare_former, has_journaled=False)
+
+    assert found.needs_merge == expected
+
+
+def test_no_drive_is_marked_if_the_primary_has_dropped_its_own_changes(source, copy, marks):
+    bucket = source.bucket("")
+    copy.fork()
+    source.do(bucket, "put", "last", b"abc")
+    copy.sql("SELECT history_begin('start'); DELETE FROM change")
+
+    with pytest.raises(JournalUnusable, match="no longer has all its changes"):
+        compare(source, stranded_changes.journal, Difference(True))
+
+    assert not marks
+
+
+def test_a_host_does_not_wait_for_its_own_drives(source, copy):
     bucket = source.bucket("")
     copy.fork()
     credentials.disable(bucket.access_key)
@@ -450,12 +484,10 @@ def test_a_host_never_waits_for_its_own_drives(source, copy, is_held):
     own = stop_serving_the_journal(source)
     for number, drive in zip(sorted(source.storage.lost), own, strict=True):
         copy.sql("UPDATE drive SET uuid = %s WHERE id = %s", drive.drive, number)
-    if is_held:
-        copy.sql("INSERT INTO drive_coverage (drive_id, state) SELECT id, 'unverified' FROM drive")
 
     found = compare(source, stranded_changes.compare_former, own, has_journaled=False)
 
-    assert found.needs_merge == is_held
+    assert not found.needs_merge
 
 
 def test_a_write_that_only_its_own_drives_have_journaled_is_not_contradicted(source, copy, marks):
