@@ -132,7 +132,7 @@ class Reconciler:
             lambda: defaultdict(lambda: defaultdict(dict))
         )
         self._trashed: dict[UUID, list[tuple[ShardName, int]]] = defaultdict(list)
-        # The unreadable segments that the drives which are away cannot complete either.
+        # The unreadable segments that the drives which are away are not expected to complete.
         self._gone: set[UUID] = set()
         self.newest_epoch = 1
         self._learn(directories)
@@ -348,7 +348,14 @@ class Reconciler:
         }
 
     def _may_be_away(self, segment: Segment, present: Mapping[int, object]) -> bool:
-        """Shards on drives that were not given may make up for what is missing here."""
+        """Shards on drives that were not given may make up for what is missing here.
+
+        They are not counted on if a drive that is here lacks its coded shard. The drives may then
+        be older than the layout, and the files that it replaced would be collected meanwhile.
+        """
+        here = {index for index, drive in enumerate(segment.drives) if drive in self._by_drive}
+        if segment.layout == "coded" and not here.issubset(present):
+            return False
         away = sum(1 for drive in segment.drives if drive in self._away)
         others = segment_files.complete_layouts(segment, self._found[segment.id])
         return len(present) + away >= segment.needed and not others
