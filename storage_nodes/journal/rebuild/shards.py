@@ -350,11 +350,13 @@ class Reconciler:
     def _may_be_away(self, segment: Segment, present: Mapping[int, object]) -> bool:
         """Shards on drives that were not given may make up for what is missing here.
 
-        They are not counted on if a drive that is here lacks its coded shard. The drives may then
-        be older than the layout, and the files that it replaced would be collected meanwhile.
+        They are not counted on if a drive that is here lacks its coded shard, and the copies that
+        it replaced are in place. The drives are then older than the layout, and those copies would
+        be collected meanwhile.
         """
         here = {index for index, drive in enumerate(segment.drives) if drive in self._by_drive}
-        if segment.layout == "coded" and not here.issubset(present):
+        layouts = {shard.layout for _, shard in segment_files.files(self._found[segment.id])}
+        if segment.layout == "coded" and layouts - {"coded"} and not here.issubset(present):
             return False
         away = sum(1 for drive in segment.drives if drive in self._away)
         others = segment_files.complete_layouts(segment, self._found[segment.id])

@@ -122,6 +122,25 @@ def test_a_short_copy_does_not_replace_a_layout_that_lacks_only_missing_drives(s
     assert (ask("SELECT layout FROM segment"), located(last)[0]) == ([("coded",)], pack.id)
 
 
+def test_a_short_copy_in_the_trash_does_not_replace_a_layout_on_missing_drives(source):
+    pack = SealedPack(source.storage, [5000, 70_000], policy="ec-2-2")
+    last = list(pack.payloads)[-1]
+    paths = copy_drives(source)
+    cut(paths, pack, located(last)[1], pack.drives)
+    for path in paths.values():
+        for file in list(path.glob("shards/*/*/*")):
+            (path / "trash").mkdir(exist_ok=True)
+            file.rename(path / "trash" / f"{10**12}-{file.name}")
+    perform(encode, pack.id)
+    drives = copy_coded_shards(source, paths, pack.id, [])
+    for drive in [one for one in drives if one != pack.drives[0]][:2]:
+        del paths[drive]
+
+    assert reconcile(source, paths) == [pack.id]
+
+    assert (ask("SELECT layout FROM segment"), located(last)[0]) == ([("coded",)], pack.id)
+
+
 def test_compacted_records_go_back_to_where_they_were(source):
     packs = coded_packs(source.storage, 2)
     before = {version: located(version) for pack in packs for version in leave(pack, 2)}
