@@ -2,6 +2,7 @@
 
 from __future__ import annotations
 
+from datetime import datetime
 from typing import Any
 
 from objstore_core.base.db.conninfo import Connection
@@ -11,6 +12,7 @@ _FORK = """
 SELECT id, cause FROM database_history WHERE number > 0 AND id <> ALL (%s::uuid[])
  ORDER BY number LIMIT 1
 """
+_OLDEST_CHANGE = "SELECT at FROM change c ORDER BY c.xid, id LIMIT 1"
 # It takes two later snapshots to replace one, and none is removed while a drive is in doubt.
 _IS_HELD_SINCE = """
 SELECT EXISTS (SELECT FROM drive_coverage c JOIN drive d ON d.id = c.drive_id
@@ -18,8 +20,10 @@ SELECT EXISTS (SELECT FROM drive_coverage c JOIN drive d ON d.id = c.drive_id
 """
 
 
-def has_gone_on(copy: Connection, primary: Connection) -> bool:
-    """Whether a restart or a failover ended the copy's history, and not a recovery."""
+def has_left_behind(copy: Connection, primary: Connection, last_change: datetime) -> bool:
+    """Whether a restart or failover ended the copy's history, and its changes have gone since."""
+    if any(at <= last_change for (at,) in primary.execute(_OLDEST_CHANGE)):
+        return False
     return any(cause == "start" for _, cause in _fork(copy, primary))
 
 

@@ -129,17 +129,22 @@ def compare_former(
     `has_journaled` if the journal may end with what an earlier attempt has taken from this copy.
     """
     theirs, missing = _missing(copy, primary)
-    lacking, position = list(missing), _position(copy, primary)[1]
-    places = (Place(int(xid), row) for xid, row in zip(theirs["xids"], theirs["ids"], strict=True))
-    if lacking and not any(one.xid >= position and one not in missing for one in places):
+    places = map(Place, map(int, theirs["xids"]), theirs["ids"])
+    times = dict(zip(places, theirs["times"], strict=True))
+    shared = times.keys() - missing.keys()
+    # The primary has trimmed the changes that precede all of those.
+    oldest = min((times[one] for one in shared), default=None)
+    lacking = [one for one in missing if oldest is None or times[one] >= oldest]
+    position = _position(copy, primary)[1]
+    if lacking and not any(one.xid >= position for one in shared):
         # A recovery has no rows for the changes that it took from the journal, or took back. Its
         # position alone is no evidence, because it also accepts marks beyond the journal.
-        if len(missing) == len(theirs["ids"]) and ancestry.has_gone_on(copy, primary):
+        if ancestry.has_left_behind(copy, primary, max(times.values())):
             unjournaled = set[Place]()  # it had them, and has since been trimmed or rebuilt
         else:
             drives = AllDrives(primary, storage().stores, own)
             unjournaled = _unjournaled(copy, primary, drives, lacking, has_journaled)
-        lacking = [one for one in missing if one.xid > position or one in unjournaled]
+        lacking = [one for one in lacking if one.xid > position or one in unjournaled]
     # The merge goes by that position too, and would not keep a replaced write below it.
     return _difference(copy, primary, Origin.PRIMARY, theirs, list(missing), lacking, own=own)
 

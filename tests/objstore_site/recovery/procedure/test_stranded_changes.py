@@ -462,6 +462,27 @@ def test_a_copy_that_the_cluster_has_left_behind_is_not_merged(
     assert found.needs_merge == expected
 
 
+def test_a_much_older_primary_has_not_left_the_copy_behind(source, copy):
+    bucket = source.bucket("")
+    copy.fork()
+    statements.changed("DELETE FROM change")
+    source.do(bucket, "put", "key", b"a")
+    copy.sql("UPDATE database_history SET position = position + 1000")
+    copy.sql("SELECT history_begin('start')")
+
+    assert compare(source, stranded_changes.compare_former, has_journaled=False).needs_merge
+
+
+def test_changes_that_the_primary_has_trimmed_need_no_merge(source, copy):
+    bucket = source.bucket("")
+    source.do(bucket, "put", "key", b"a")
+    copy.fork()
+    copy.sql("UPDATE database_history SET position = 0")
+    copy.sql("DELETE FROM change WHERE at < (SELECT min(at) FROM change WHERE key = 'key')")
+
+    assert not compare(source, stranded_changes.compare_former, has_journaled=False).needs_merge
+
+
 def test_no_drive_is_marked_if_the_primary_has_dropped_its_own_changes(source, copy, marks):
     bucket = source.bucket("")
     copy.fork()
