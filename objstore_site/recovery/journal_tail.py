@@ -8,7 +8,8 @@ from __future__ import annotations
 import heapq
 import json
 from collections.abc import Iterable, Iterator
-from itertools import groupby
+from contextlib import suppress
+from itertools import groupby, islice
 from typing import Any, NamedTuple
 from uuid import UUID
 
@@ -50,6 +51,17 @@ def read(copy: Connection, source: sources.Source, state: dict[str, Any]) -> Tai
         end = max([end, *(Place(one.xid, one.id) for one in entries)])
         keys |= {one.id: json.loads(one.payload)["key"] for one in entries if one.id in wanted}
     return Tail(end, keys)
+
+
+def replaced_up_to(source: sources.Source, state: dict[str, Any]) -> Place:
+    """The last change that a later snapshot of this journal contains, or else the copy's record."""
+    places = [Place(int(state["xid"]), state["id"])]
+    for name, drives in source.list().items():
+        for drive in drives if name.kind == "snap" and name.number > state["number"] else ():
+            with suppress(*files.TROUBLE):
+                for header, _ in islice(sources.entries(source, name, drive), 1):
+                    places += [header.after] if str(header.lineage) == state["lineage"] else []
+    return max(places)
 
 
 def continuation(

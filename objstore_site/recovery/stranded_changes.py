@@ -132,9 +132,10 @@ def compare_former(
     places = map(Place, map(int, theirs["xids"]), theirs["ids"])
     times = dict(zip(places, theirs["times"], strict=True))
     shared = times.keys() - missing.keys()
-    # The primary has trimmed the changes that precede all of those.
-    oldest = min((times[one] for one in shared), default=None)
-    lacking = [one for one in missing if oldest is None or times[one] >= oldest]
+    lacking = list(missing)
+    if shared:  # the primary has trimmed the changes that precede these, unless a clock was wrong
+        oldest, last = min(times[one] for one in shared), max(shared)
+        lacking = [one for one in missing if times[one] >= oldest or one > last]
     position = _position(copy, primary)[1]
     if lacking and not any(one.xid >= position for one in shared):
         # A recovery has no rows for the changes that it took from the journal, or took back. Its
@@ -234,7 +235,8 @@ def _unjournaled(
         return recent
     if state["snapshot"] in {name.number for name in drives.served.list()}:
         journaled = journal_tail.read(copy, drives.served, state).keys
-        return {one for one in recent if one.id not in journaled}
+        replaced = journal_tail.replaced_up_to(drives.served, state)
+        return {one for one in recent if one.id not in journaled and one > replaced}
     if ancestry.has_kept_journal(primary, state["number"]):
         return recent
     known = {row[0] for row in primary.execute(_KNOWN_DRIVES)}

@@ -483,6 +483,36 @@ def test_changes_that_the_primary_has_trimmed_need_no_merge(source, copy):
     assert not compare(source, stranded_changes.compare_former, has_journaled=False).needs_merge
 
 
+def test_shared_changes_from_the_future_do_not_make_later_ones_look_trimmed(source, copy):
+    bucket = source.bucket("")
+    statements.changed("UPDATE change SET at = at + interval '9 years'")
+    copy.fork()
+    copy.sql("DELETE FROM change WHERE at < now()")
+    source.do(bucket, "put", "key", b"a")
+
+    assert compare(source, stranded_changes.compare_former, has_journaled=False).needs_merge
+
+
+def test_changes_in_a_later_snapshot_count_as_journaled(source, copy, monkeypatch):
+    bucket = source.bucket("")
+    copy.fork()
+    state = journal_state()
+    source.do(bucket, "put", "key", b"a")
+    copy_changes()
+    first = statements.one("SELECT snapshot FROM journal_state")
+    statements.changed("UPDATE journal_state SET snapshot_at = now() - interval '2 days'")
+    copy_changes("snapshot")
+    assert statements.changed(
+        "UPDATE journal_state SET snapshot = %s WHERE snapshot > %s", first, first
+    )
+    set_journal_state(state)
+    monkeypatch.setattr(journal_tail, "read", lambda *_: journal_tail.Tail(Place(0, 0), {}))
+    copy.sql("DELETE FROM change")
+    copy.sql("UPDATE database_history SET position = position + 1000")
+
+    assert not compare(source, stranded_changes.compare_former, has_journaled=False).needs_merge
+
+
 def test_no_drive_is_marked_if_the_primary_has_dropped_its_own_changes(source, copy, marks):
     bucket = source.bucket("")
     copy.fork()
