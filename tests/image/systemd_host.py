@@ -28,6 +28,8 @@ class SystemdHost:
         options += [f"--{kind}map=0:{ROOT_UID}:65536" for kind in ("uid", "gid")]
         options += ["--cap-add=SYS_ADMIN", "--cgroupns=private", "--systemd=false"]
         options += ["--tmpfs=/run", "--tmpfs=/tmp", "--stop-signal=SIGRTMIN+3"]
+        # Podman can leave its own /dev/shm mounted after a reboot, and then fails to remove it.
+        options += ["--ipc=none", "--tmpfs=/dev/shm:mode=1777"]
         options += [f"--volume={REPOSITORY}/deploy:/opt/objstore/deploy:ro"]
         podman("create", *options, "--workdir=/opt/objstore", HOST, "sh", "-c", BOOT)
 
@@ -51,8 +53,6 @@ class SystemdHost:
 
     def remove(self):
         podman("exec", self.name, "journalctl", "--no-pager", "--lines=300", check=False)
-        # A forced removal can race with Podman's own cleanup, and find /dev/shm still mounted.
-        podman("stop", "--ignore", "--time=0", self.name)
         podman("rm", "--force", "--ignore", "--time=0", self.name)
 
     def run(self, script):
