@@ -312,8 +312,11 @@ class Reconciler:
             if len(self._present(segment)) < segment.needed:
                 self._adopt(segment, self._reach(segment))
             is_unreadable = len(self._present(segment)) < segment.needed
+            away = self._coded_shards_away(segment)
             if is_unreadable and segment_files.take_staged_copies(segment, self._found[segment.id]):
                 self._use_other_layout(segment)
+                for drive, name in away:  # they may have records that the copies lack
+                    self._keep_in_place(drive, name, REPLACED)
             present = self._present(segment)
             if len(present) < segment.needed:
                 self._gone.add(segment.id)
@@ -332,6 +335,16 @@ class Reconciler:
         if damaged and len(present) < segment.needed:
             self._connection.execute(_CORRUPT, (segment.id, damaged))
         return len({*present, *damaged}) >= segment.needed
+
+    def _coded_shards_away(self, segment: Segment) -> list[tuple[int, ShardName]]:
+        """Those on absent drives, if they could make the segment readable."""
+        away = [
+            (drive, ShardName(segment.id, segment.epoch, index))
+            for index, drive in enumerate(segment.drives)
+            if drive in self._away
+        ]
+        is_enough = len(self._present(segment)) + len(away) >= segment.needed
+        return away if segment.layout == "coded" and is_enough else []
 
     def _is_damaged(self, segment: Segment, index: int) -> bool:
         directory = self._by_drive.get(segment.drives[index])
@@ -441,13 +454,16 @@ class Reconciler:
         directory = self._by_drive[drive]
         line = f"{directory.path}: {name}: {reason}"
         if not directory.quarantine(name, reason):
-            row_id = uuid5(name.segment, f"{drive}/{name}")
-            kept = (row_id, name.segment, name.epoch, name.index, drive, name.path, reason)
-            self._connection.execute(_KEEP_IN_PLACE, kept)
+            self._keep_in_place(drive, name, reason)
             line += f" (could not be linked, and is kept as {name.path})"
             if (note := _NOT_LINKED.format(path=directory.path)) not in self._report.notes:
                 self._report.notes.append(note)
         self._report.quarantined.append(line)
+
+    def _keep_in_place(self, drive: int, name: ShardName, reason: str) -> None:
+        row_id = uuid5(name.segment, f"{drive}/{name}")
+        kept = (row_id, name.segment, name.epoch, name.index, drive, name.path, reason)
+        self._connection.execute(_KEEP_IN_PLACE, kept)
 
     def _look_for_records(self, segment: Segment, began: datetime) -> None:
         """Records of an open pack that neither an extent nor any entry knows."""

@@ -96,7 +96,8 @@ def test_a_pack_encoded_during_the_copy_does_not_wait_for_a_missing_drive(
     if is_short:
         cut(paths, pack, located(last)[1], pack.drives)
     perform(encode, pack.id)
-    del paths[copy_coded_shards(source, paths, pack.id, range(coded_shards))[-1]]
+    absent = copy_coded_shards(source, paths, pack.id, range(coded_shards))[-1]
+    del paths[absent]
     files = set(source.below.glob("*/shards/*/*/*"))
 
     lost = reconcile(source, paths)
@@ -104,6 +105,7 @@ def test_a_pack_encoded_during_the_copy_does_not_wait_for_a_missing_drive(
     assert ask("SELECT layout, epoch FROM segment WHERE id = %s", pack.id) == [("replicated", 1)]
     assert [located(first)[0], located(last)[0]] == [pack.id, *(lost if is_short else [pack.id])]
     assert len(lost) == is_short
+    assert ask("SELECT drive, epoch FROM kept_shard") == [(absent, 2)] * coded_shards
     assert set(source.below.glob("*/shards/*/*/*")) == files
 
 
