@@ -189,6 +189,12 @@ def _record_at(view: memoryview, records: SegmentRecords, position: int) -> Foun
     return FoundRecord(version_id=UUID(bytes=version_id), position=position, length=length)
 
 
+def version_of(record: Buffer) -> bytes:
+    """The version id in a record's header, which is not verified here."""
+    version_id: bytes = _HEAD.unpack_from(record)[4]
+    return version_id
+
+
 def parse_record(record: Buffer, segment: UUID, position: int) -> memoryview:
     """The payload of a whole record, verified."""
     records = SegmentRecords(segment)

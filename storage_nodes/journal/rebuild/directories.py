@@ -4,7 +4,7 @@ Here: which directories are drives of one cluster, what files they hold, whether
 hard links into quarantine and out of the trash. Not here: what the files mean to the database.
 
 The lock of each drive is held: no node daemon serves it meanwhile. Names are made in `quarantine/`,
-and under `shards/` for what is taken back from the trash; no name is removed.
+and under `shards/` for a new pack and for what is taken back from the trash; no name is removed.
 """
 
 from __future__ import annotations
@@ -20,7 +20,7 @@ from pathlib import Path
 from uuid import UUID
 
 from objstore_core.base.errors import ConfigurationError, StoreError
-from objstore_core.base.io.files import sync_directory
+from objstore_core.base.io.files import replace_durably, sync_directory
 from storage_nodes.formats.shard_file import HEADER_SIZE, footer_size, parse_footer
 from storage_nodes.formats.shard_file import parse_header as parse_shard_header
 from storage_nodes.formats.shard_name import (
@@ -133,6 +133,17 @@ class Directory:
         except OSError:
             return None
         return self._look_at(self.file(name), name)
+
+    def publish(self, name: ShardName, content: bytes) -> bool:
+        """Write a new shard durably. False if the drive cannot take it."""
+        try:
+            self.file(name).parent.mkdir(parents=True, exist_ok=True)
+            replace_durably(self.file(name), content, like=(self.path / IDENTITY).stat())
+            for each in self.file(name).parents[1:4]:
+                sync_directory(each)
+        except OSError:
+            return False
+        return True
 
     def _look_at(self, path: Path, name: ShardName) -> FoundShard | None:
         try:

@@ -137,6 +137,10 @@ class RemoteDirectory(Directory):
     def quarantine(self, name: ShardName, reason: str) -> bool:
         return bool(self._host.ask(bool, "quarantine", self.drive, name, reason))
 
+    def publish(self, name: ShardName, content: bytes) -> bool:
+        """Another host takes no new files during a recovery."""
+        return False
+
     def restore(self, name: ShardName) -> FoundShard | None:
         found: FoundShard | None = self._host.ask(FoundShard | None, "restore", self.drive, name)
         return found

@@ -13,6 +13,7 @@ from __future__ import annotations
 
 from collections import defaultdict
 from collections.abc import Iterator, Mapping, Sequence
+from dataclasses import replace
 from datetime import datetime
 from functools import cache
 from pathlib import Path
@@ -32,6 +33,7 @@ from storage_nodes.journal.rebuild.earlier_extents import Extent
 from storage_nodes.journal.rebuild.report import Report
 from storage_nodes.journal.rebuild.salvage import Salvage, lacks_record
 from storage_nodes.journal.rebuild.segment_files import LacksRecord, Layouts, Segment
+from storage_nodes.journal.rebuild.staged_copies import StagedCopies
 from storage_nodes.policy import policy
 
 Connection = psycopg.Connection[tuple[Any, ...]]
@@ -306,20 +308,9 @@ class Reconciler:
     def _settle(self, segment: Segment) -> bool:
         """Make the row say what is there; whether the segment can be read."""
         self._restore_trashed(segment)
+        if len(self._present(segment)) < segment.needed:
+            self._use_other_files(segment)
         present = self._present(segment)
-        if len(present) < segment.needed and not self._may_be_away(segment, present):
-            self._restore_trashed(segment, every_layout=True)
-            if len(self._present(segment)) < segment.needed:
-                self._adopt(segment, self._reach(segment))
-            is_unreadable = len(self._present(segment)) < segment.needed
-            away = self._coded_shards_away(segment)
-            if is_unreadable and segment_files.take_staged_copies(segment, self._found[segment.id]):
-                self._use_other_layout(segment)
-                for drive, name in away:  # they may have records that the copies lack
-                    self._keep_in_place(drive, name, REPLACED)
-            present = self._present(segment)
-            if len(present) < segment.needed:
-                self._gone.add(segment.id)
         self._move_to_where_found(segment)
         # Where all are, their gateway was killed: which hold everything, repair finds out.
         short = segment.short if len(segment.short) < len(segment.drives) else set()
@@ -336,15 +327,34 @@ class Reconciler:
             self._connection.execute(_CORRUPT, (segment.id, damaged))
         return len({*present, *damaged}) >= segment.needed
 
-    def _coded_shards_away(self, segment: Segment) -> list[tuple[int, ShardName]]:
-        """Those on absent drives, if they could make the segment readable."""
-        away = [
-            (drive, ShardName(segment.id, segment.epoch, index))
-            for index, drive in enumerate(segment.drives)
-            if drive in self._away
-        ]
-        is_enough = len(self._present(segment)) + len(away) >= segment.needed
-        return away if segment.layout == "coded" and is_enough else []
+    def _use_other_files(self, segment: Segment) -> None:
+        """For a segment of whose layout too few shards are here."""
+        found = self._found[segment.id]
+        if not self._may_be_away(segment) or segment_files.complete_layouts(segment, found):
+            self._restore_trashed(segment, every_layout=True)
+            if len(self._present(segment)) >= segment.needed:
+                return
+            if self._adopt(segment, self._reach(segment)):
+                return
+        if self._may_be_away(segment):
+            self._use_copies_meanwhile(segment)
+        elif segment_files.take_staged_copies(segment, found):
+            self._use_other_layout(segment)
+        else:
+            self._gone.add(segment.id)
+
+    def _use_copies_meanwhile(self, segment: Segment) -> None:
+        """Serve what a pack's earlier copies have, and give up nothing on the absent drives."""
+        found, staged = self._found[segment.id], replace(segment)
+        if segment.layout != "coded" or not segment_files.take_staged_copies(staged, found):
+            return
+        copies = StagedCopies(self._connection, self._by_drive, staged)
+        if copies.are_complete:
+            segment_files.take_staged_copies(segment, found)
+            self._use_other_layout(segment)
+        elif copies.intact and (pack := copies.move_intact_records()):
+            self._use_again(pack)
+            self._owe(pack, list(range(1, len(pack.drives))))
 
     def _is_damaged(self, segment: Segment, index: int) -> bool:
         directory = self._by_drive.get(segment.drives[index])
@@ -360,20 +370,10 @@ class Reconciler:
             if all(shard.layout == segment.layout for shard in holders.values())
         }
 
-    def _may_be_away(self, segment: Segment, present: Mapping[int, object]) -> bool:
-        """Shards on drives that were not given may make up for what is missing here.
-
-        They are not counted on if a drive that is here lacks its coded shard, and the copies that
-        it replaced are in place. The drives are then older than the layout, and those copies would
-        be collected meanwhile.
-        """
-        here = {index for index, drive in enumerate(segment.drives) if drive in self._by_drive}
-        layouts = {shard.layout for _, shard in segment_files.files(self._found[segment.id])}
-        if segment.layout == "coded" and layouts - {"coded"} and not here.issubset(present):
-            return False
+    def _may_be_away(self, segment: Segment) -> bool:
+        """Shards on drives that were not given may make up for what is missing here."""
         away = sum(1 for drive in segment.drives if drive in self._away)
-        others = segment_files.complete_layouts(segment, self._found[segment.id])
-        return len(present) + away >= segment.needed and not others
+        return len(self._present(segment)) + away >= segment.needed
 
     def _restore_trashed(self, segment: Segment, *, every_layout: bool = False) -> None:
         named = {(segment.epoch, *shard) for shard in enumerate(segment.drives)}
@@ -454,16 +454,13 @@ class Reconciler:
         directory = self._by_drive[drive]
         line = f"{directory.path}: {name}: {reason}"
         if not directory.quarantine(name, reason):
-            self._keep_in_place(drive, name, reason)
+            row_id = uuid5(name.segment, f"{drive}/{name}")
+            kept = (row_id, name.segment, name.epoch, name.index, drive, name.path, reason)
+            self._connection.execute(_KEEP_IN_PLACE, kept)
             line += f" (could not be linked, and is kept as {name.path})"
             if (note := _NOT_LINKED.format(path=directory.path)) not in self._report.notes:
                 self._report.notes.append(note)
         self._report.quarantined.append(line)
-
-    def _keep_in_place(self, drive: int, name: ShardName, reason: str) -> None:
-        row_id = uuid5(name.segment, f"{drive}/{name}")
-        kept = (row_id, name.segment, name.epoch, name.index, drive, name.path, reason)
-        self._connection.execute(_KEEP_IN_PLACE, kept)
 
     def _look_for_records(self, segment: Segment, began: datetime) -> None:
         """Records of an open pack that neither an extent nor any entry knows."""

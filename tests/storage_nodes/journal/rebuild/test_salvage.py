@@ -10,44 +10,17 @@ from objstore_core.django_helpers import statements
 from objstore_site.recovery import comparison
 from storage_nodes.formats.pack_format import parse_record, record_length
 from storage_nodes.formats.shard_file import HEADER_SIZE
-from storage_nodes.formats.shard_name import ShardName
 from storage_nodes.journal.checking.comparison import Comparison
 from storage_nodes.journal.rebuild import directories, uncopied
 from storage_nodes.journal.rebuild.rebuilding import rebuild
-from storage_nodes.journal.rebuild.report import Report
-from storage_nodes.journal.rebuild.shards import Reconciler
 from tests.support.drives import SealedPack, ask, forget, located
 from tests.support.journals import copy_changes
-from tests.support.rebuilding import spill, take_snapshot
+from tests.support.older_drives import are_older, copy_drives, cut, reconcile
+from tests.support.rebuilding import take_snapshot
 from tests.support.sparse import coded_packs, leave, state
 from tests.support.work import perform
 from workers.handlers.segments.compact import compact
 from workers.handlers.segments.encode import encode
-
-
-def copy_drives(source):
-    copy_changes()
-    return spill(source.storage, source.below)
-
-
-def reconcile(source, paths):
-    """The unreadable segments."""
-    opened, _ = directories.open_all(list(paths.values()))
-    directories.survey(opened)
-    with psycopg.connect(source.url) as connection:
-        return Reconciler(connection, opened, Report()).after_restore()
-
-
-def are_older(source, paths):
-    with psycopg.connect(source.url) as connection:
-        return comparison.database_has_more(connection, directories.open_all([*paths.values()])[0])
-
-
-def cut(paths, pack, offset, drives):
-    for drive in drives:
-        [file] = paths[drive].glob(f"shards/*/*/{pack.id.hex}.*")
-        content = file.read_bytes()
-        file.write_bytes(content[: HEADER_SIZE + offset].ljust(len(content), b"\0"))
 
 
 @pytest.mark.parametrize("is_trashed", [False, True])
@@ -72,75 +45,6 @@ def test_an_encoded_segment_goes_back_to_its_copies(source, is_trashed):
         _, offset, size = located(version)
         record = file.read_bytes()[HEADER_SIZE + offset :][: record_length(size)]
         assert parse_record(record, pack.id, offset) == payload
-
-
-def copy_coded_shards(source, paths, segment, indexes):
-    """These shards' drives were copied after the encoding. Returns the drives of all shards."""
-    [(epoch, drives)] = ask("SELECT epoch, drives FROM segment WHERE id = %s", segment)
-    for index in indexes:
-        name = ShardName(segment, epoch, index)
-        file = paths[drives[index]] / name.path
-        file.parent.mkdir(parents=True, exist_ok=True)
-        file.write_bytes(source.storage.everything[drives[index]].shards[name])
-    return drives
-
-
-@pytest.mark.parametrize("is_short", [False, True])
-@pytest.mark.parametrize("coded_shards", [0, 1])
-def test_a_pack_encoded_during_the_copy_does_not_wait_for_a_missing_drive(
-    source, coded_shards, is_short
-):
-    pack = SealedPack(source.storage, [5000, 70_000], policy="ec-2-2")
-    first, last = pack.payloads
-    paths = copy_drives(source)
-    if is_short:
-        cut(paths, pack, located(last)[1], pack.drives)
-    perform(encode, pack.id)
-    absent = copy_coded_shards(source, paths, pack.id, range(coded_shards))[-1]
-    del paths[absent]
-    files = set(source.below.glob("*/shards/*/*/*"))
-
-    lost = reconcile(source, paths)
-
-    assert ask("SELECT layout, epoch FROM segment WHERE id = %s", pack.id) == [("replicated", 1)]
-    assert [located(first)[0], located(last)[0]] == [pack.id, *(lost if is_short else [pack.id])]
-    assert len(lost) == is_short
-    assert ask("SELECT drive, epoch FROM kept_shard") == [(absent, 2)] * coded_shards
-    assert set(source.below.glob("*/shards/*/*/*")) == files
-
-
-def test_a_short_copy_does_not_replace_a_layout_that_lacks_only_missing_drives(source):
-    pack = SealedPack(source.storage, [5000, 70_000], policy="ec-2-2")
-    last = list(pack.payloads)[-1]
-    paths = copy_drives(source)
-    cut(paths, pack, located(last)[1], pack.drives)
-    perform(encode, pack.id)
-    drives = copy_coded_shards(source, paths, pack.id, range(4))
-    for drive in [one for one in drives if one != pack.drives[0]][:3]:
-        del paths[drive]
-
-    assert reconcile(source, paths) == [pack.id]
-
-    assert (ask("SELECT layout FROM segment"), located(last)[0]) == ([("coded",)], pack.id)
-
-
-def test_a_short_copy_in_the_trash_does_not_replace_a_layout_on_missing_drives(source):
-    pack = SealedPack(source.storage, [5000, 70_000], policy="ec-2-2")
-    last = list(pack.payloads)[-1]
-    paths = copy_drives(source)
-    cut(paths, pack, located(last)[1], pack.drives)
-    for path in paths.values():
-        for file in list(path.glob("shards/*/*/*")):
-            (path / "trash").mkdir(exist_ok=True)
-            file.rename(path / "trash" / f"{10**12}-{file.name}")
-    perform(encode, pack.id)
-    drives = copy_coded_shards(source, paths, pack.id, [])
-    for drive in [one for one in drives if one != pack.drives[0]][:2]:
-        del paths[drive]
-
-    assert reconcile(source, paths) == [pack.id]
-
-    assert (ask("SELECT layout FROM segment"), located(last)[0]) == ([("coded",)], pack.id)
 
 
 def test_compacted_records_go_back_to_where_they_were(source):
