@@ -45,11 +45,15 @@ def read(copy: Connection, source: sources.Source, state: dict[str, Any]) -> Tai
     # A shorter copy has continued the journal under its own, lower number.
     names = sorted(one for one in found if one.kind == "jrn")
     for number, rivals in groupby(names, key=lambda one: one.number):
-        entries = [one for name in rivals for one in _entries(source, name, found[name], lineage)]
+        entries = [
+            (name, one) for name in rivals for one in _entries(source, name, found[name], lineage)
+        ]
         if not entries and number > state["number"]:
             break
-        end = max([end, *(Place(one.xid, one.id) for one in entries)])
-        keys |= {one.id: json.loads(one.payload)["key"] for one in entries if one.id in wanted}
+        end = max([end, *(Place(one.xid, one.id) for _, one in entries)])
+        for name, one in ((name, one) for name, one in entries if one.id in wanted):
+            if name.is_continuation or one.id not in keys:
+                keys[one.id] = json.loads(one.payload)["key"]
     return Tail(end, keys)
 
 

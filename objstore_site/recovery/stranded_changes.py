@@ -24,14 +24,13 @@ from objstore_core.tenants.policy import recovered_keys
 from objstore_site.recovery import ancestry, journal_tail
 from objstore_site.recovery.journal_source import AllDrives
 from storage_nodes.cluster import marking
-from storage_nodes.formats.shard_name import JournalName
 from storage_nodes.journal import files, newer_rules
 from storage_nodes.journal.checking import sources
 from storage_nodes.journal.checking.baseline import Baseline
 from storage_nodes.journal.checking.findings import JournalUnreachable, JournalUnusable
 from storage_nodes.journal.format import Encoder, Entry, JournalHeader, Place
 from storage_nodes.journal.rebuild.directories import Directory
-from storage_nodes.journal.rebuild.history import Visible
+from storage_nodes.journal.rebuild.history import OMITTED, Visible
 from storage_nodes.node.history_mark import Mark
 from workers.handlers.journaling.journal import KEEP_DAYS, MOST_CHANGES
 from workers.helpers.storage import Storage, run, storage
@@ -301,7 +300,7 @@ def journal(
     last = tail.end
     changes = journal_tail.continuation(standby, state, tail, snapshot)
     edited = ((xid, row, _edited(payload, difference)) for xid, row, payload in changes)
-    for batch in journal_tail.batches(one for one in edited if one[2]):
+    for batch in journal_tail.batches(edited):
         # A higher number could be above the primary's next snapshot, and would look like a gap.
         header = JournalHeader(
             kind="jrn", cluster=here.cluster, lineage=lineage, number=state["number"], after=last
@@ -342,10 +341,10 @@ def mark_drives(primary: Connection, mark: Mark, drives: int) -> None:
 
 
 def _edited(payload: str, difference: Difference) -> str:
-    """The change as it is journaled; empty if it is left out."""
+    """The change as it is journaled. It overrides the original, which an absent drive may have."""
     entry = json.loads(payload)
     if _is_about(entry["kind"], entry["body"], difference.superseded):
-        return ""
+        return json.dumps(dict.fromkeys(entry) | {"kind": OMITTED, "at": entry["at"], "body": {}})
     if _is_about(entry["kind"], entry["body"], difference.displaced):
         for fields in (entry["body"], entry["body"].get("set", {})):
             fields.pop("acl", None)  # the client may have meant to end access to it
@@ -358,6 +357,6 @@ def _write(here: Storage, header: JournalHeader, changes: list[tuple[int, int, s
     encoder = Encoder(header)
     pieces = [encoder.head()]
     pieces += [encoder.entry(xid, row, payload.encode()) for xid, row, payload in changes]
-    name = JournalName(header.number, files.new_attempt(), "jrn")
+    name = files.new_continuation(header.number)
     drives = files.drives_for(here.for_journal(), here.cluster, silent=here.silent())
     run(files.write(here.stores, drives, name, [*pieces, encoder.foot()], enough=1))

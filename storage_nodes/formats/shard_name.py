@@ -53,6 +53,8 @@ class ShardName:
 
 
 JOURNAL = "journal"
+# The upper half of the attempt in the name of a continuation.
+CONTINUATION = 0xCCCCCCCC
 # More journal files than a year has, one every two seconds.
 NUMBERS_OF_A_YEAR = 1 << 24
 # Changes, or a snapshot.
@@ -70,6 +72,11 @@ class JournalName:
 
     def __str__(self) -> str:
         return f"{self.number:016x}-{self.attempt:016x}.{self.kind}"
+
+    @property
+    def is_continuation(self) -> bool:
+        """Whether a member's copy of the database wrote it, after that journal's writer ended."""
+        return self.attempt >> 32 == CONTINUATION
 
     @property
     def folder(self) -> str:

@@ -26,7 +26,7 @@ from objstore_core.base.errors import (
 from objstore_core.base.wording import counted
 from storage_nodes.cluster.fleet import Avoided
 from storage_nodes.cluster.placement import Candidate, place_stably
-from storage_nodes.formats.shard_name import NUMBERS_OF_A_YEAR, JournalName
+from storage_nodes.formats.shard_name import CONTINUATION, NUMBERS_OF_A_YEAR, JournalName
 from storage_nodes.journal.format import Decoder
 from storage_nodes.policy import policy
 from storage_nodes.stores.base import Buffer, Purpose, ShardFile, ShardStore
@@ -54,6 +54,10 @@ Stores = Mapping[int, ShardStore]
 def new_attempt() -> int:
     """What tells rival files of one number apart."""
     return secrets.randbits(64)
+
+
+def new_continuation(number: int) -> JournalName:
+    return JournalName(number, CONTINUATION << 32 | secrets.randbits(32), "jrn")
 
 
 def drives_for(

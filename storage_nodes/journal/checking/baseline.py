@@ -81,9 +81,11 @@ class Baseline:
     def _change_entries(self) -> Iterator[tuple[Any, ...]]:
         numbers, at = range(self._snapshot.number + 1, self._state["number"] + 1), self._after
         names = sorted(one for one in self._files if one.kind == "jrn" and one.number in numbers)
-        for _, rivals in groupby(names, key=lambda one: one.number):
+        for _, group in groupby(names, key=lambda one: one.number):
+            rivals = list(group)
             found = sorted(filter(None, map(self._read_changes, rivals)))
-            for (after, ours), (other_after, theirs) in pairwise(found):
+            may_differ = any(one.is_continuation for one in rivals)
+            for (after, ours), (other_after, theirs) in () if may_differ else pairwise(found):
                 if after == other_after and ours != theirs[: len(ours)]:
                     raise JournalUnusable("Two copies of the database have written the journal.")
             for after, entries in found:

@@ -9,6 +9,7 @@ what it follows, so a hole cannot hide; copies are read until one verifies to it
 
 from __future__ import annotations
 
+import heapq
 import json
 import os
 from collections.abc import Iterator, Sequence
@@ -37,6 +38,8 @@ from storage_nodes.journal.format import (
 from storage_nodes.journal.rebuild.directories import Directory
 
 DAMAGED = (ShardCorrupt, BadFormat, OSError)
+# The kind of an entry that stands for a change which a continuation leaves out.
+OMITTED = "omitted"
 
 
 @dataclass(frozen=True, slots=True)
@@ -96,10 +99,36 @@ class History:
     @property
     def is_mixed(self) -> bool:
         """Whether two files continue differently from one place, as two databases' would."""
-        return any(
+        return self._has_foreign_continuation() or any(
             one.header.after == other.header.after
             and any(a != b for a, b in zip(_entries(one), _entries(other), strict=False))
-            for one, other in pairwise(self.segments)
+            for one, other in pairwise(self._original)
+        )
+
+    @property
+    def _original(self) -> list[File]:
+        return [file for file in self.segments if not file.name.is_continuation]
+
+    def _continued(self) -> dict[int, Entry]:
+        """The entries of the continuations, by id. The first file with a change decides on it."""
+        found = [file for file in self.segments if file.name.is_continuation]
+        return {entry.id: entry for file in reversed(found) for entry in _entries(file)}
+
+    def _has_foreign_continuation(self) -> bool:
+        """A continuation may edit or lack changes of the original files, but has no others there.
+
+        They overlap if an original file was only on absent drives when it was written.
+        """
+        if not (continued := self._continued()):
+            return False
+        start = min(file.header.after for file in self.segments if file.name.is_continuation)
+        rivals = [file for file in self._original if file.footer.last > start]
+        times = {one.id: _loaded(one.payload)["at"] for file in rivals for one in _entries(file)}
+        return any(
+            times[one.id] != _loaded(one.payload)["at"]
+            if one.id in times
+            else any(file.header.after < _place(one) <= file.footer.last for file in rivals)
+            for one in continued.values()
         )
 
     def snapshot_rows(self) -> Iterator[tuple[str, bytes]]:
@@ -114,15 +143,29 @@ class History:
     def changes(self) -> Iterator[Entry]:
         """Every change the snapshot did not see, once, in order; after `snapshot_rows`."""
         visible = Visible.parse(str(self.about["visible"]))
-        at = self.snapshot.header.after
-        for file in self.segments:
-            for entry in _entries(file):
-                place = Place(entry.xid, entry.id)
-                if place <= at:
-                    continue
+        after, continued = self.snapshot.header.after, self._continued()
+        original = (one for one in _once(self._original, after) if one.id not in continued)
+        added = (
+            one
+            for one in continued.values()
+            if _place(one) > after and _loaded(one.payload)["kind"] != OMITTED
+        )
+        for entry in heapq.merge(original, sorted(added, key=_place), key=_place):
+            if not visible.sees(entry.xid):
+                yield entry
+
+
+def _once(files: Sequence[File], at: Place) -> Iterator[Entry]:
+    """The entries after `at`, of files that may repeat each other."""
+    for file in files:
+        for entry in _entries(file):
+            if (place := _place(entry)) > at:
                 at = place
-                if not visible.sees(entry.xid):
-                    yield entry
+                yield entry
+
+
+def _place(entry: Entry) -> Place:
+    return Place(entry.xid, entry.id)
 
 
 def _loaded(payload: bytes) -> dict[str, Any]:

@@ -14,3 +14,14 @@ def source(django_db_blocker, tmp_path):
 @pytest.fixture
 def copy(source):
     return importlib.import_module("tests.support.diverged").Diverged(source)
+
+
+@pytest.fixture
+def marks(monkeypatch):
+    given = []
+
+    async def mark_ahead(settings, mark, enough):
+        given.append(mark)
+
+    monkeypatch.setattr("storage_nodes.cluster.marking.mark_ahead", mark_ahead)
+    return given

@@ -1,6 +1,7 @@
 """The original stands for a standby, and the copy for a primary that has lost its last changes."""
 
 import json
+from contextlib import contextmanager
 from unittest.mock import Mock
 from uuid import uuid4
 
@@ -10,6 +11,7 @@ import pytest
 
 from objects.services.tiers import control as tiers
 from objects.services.tiers import moves, restore
+from objstore_core.base.errors import ConfigurationError
 from objstore_core.django_helpers import statements
 from objstore_core.tenants import credentials
 from objstore_site.failover import pending_mark
@@ -23,42 +25,16 @@ from storage_nodes.journal.rebuild.directories import open_all
 from storage_nodes.node.history_mark import UNREADABLE
 from tests.support.journals import copy_changes, files, settle
 from tests.support.rebuilding import spill
-
-
-@pytest.fixture
-def marks(monkeypatch):
-    given = []
-
-    async def mark_ahead(settings, mark, enough):
-        given.append(mark)
-
-    monkeypatch.setattr(stranded_changes.marking, "mark_ahead", mark_ahead)
-    return given
-
-
-def compare(source, function, *arguments, **options):
-    settle()
-    with (
-        psycopg.connect(source.url, options="-c timezone=UTC") as standby,
-        psycopg.connect(source.target, autocommit=True) as primary,
-    ):
-        return function(standby, primary, *arguments, **options)
-
-
-def needs_merge(source, origin=Origin.STANDBY, **options):
-    return compare(source, stranded_changes.compare, origin, **options).needs_merge
-
-
-def merge(source, origin):
-    compare(source, stranded_changes.journal, compare(source, stranded_changes.compare, origin))
-    take_in(source)
-
-
-def take_in(source):
-    source.storage.lost.clear()
-    directories = open_all(list(spill(source.storage, source.below / "drives").values()))[0]
-    with psycopg.connect(source.target, autocommit=True) as connection:
-        procedure.run(connection, directories, procedure.Plan(cause=procedure.AUTOMATIC))
+from tests.support.stranded import (
+    compare,
+    journal_state,
+    merge,
+    needs_merge,
+    set_journal_state,
+    stop_serving_the_journal,
+    take_in,
+    uncommitted,
+)
 
 
 @pytest.mark.parametrize("is_partly_journaled", [False, True])
@@ -118,43 +94,6 @@ def test_what_clients_did_later_stands(source, copy, marks, origin):
     assert is_closed == (origin is Origin.STANDBY)
 
 
-@pytest.mark.parametrize(
-    ("ahead", "is_in_journal", "has_journaled", "expected"),
-    [
-        pytest.param(100, True, False, False, id="the recovery took it from the journal"),
-        pytest.param(100, False, False, True, id="it accepted a mark beyond the journal"),
-        pytest.param(100, True, True, True, id="an earlier attempt has journaled it"),
-        pytest.param(-1, True, False, True, id="the journal's end came after the recovery"),
-    ],
-)
-def test_a_copy_from_before_a_recovery_counts_beyond_what_that_had(
-    source, copy, ahead, is_in_journal, has_journaled, expected
-):
-    bucket = source.bucket("")
-    copy.fork()
-    state = journal_state()
-    source.do(bucket, "put", "key", b"a")
-    if is_in_journal:
-        copy_changes()
-    set_journal_state(state)
-    statements.changed("UPDATE change SET at = at - interval '9 days'")
-    [(last,)] = statements.rows("SELECT xid::text::bigint FROM change WHERE key = 'key'")
-    copy.sql("DELETE FROM change")
-    copy.sql(f"UPDATE database_history SET position = {last + ahead}")
-
-    difference = compare(source, stranded_changes.compare_former, has_journaled=has_journaled)
-
-    assert difference.needs_merge is expected
-
-
-def journal_state():
-    return statements.rows("SELECT number, xid::text, id FROM journal_state")[0]
-
-
-def set_journal_state(state):
-    statements.changed("UPDATE journal_state SET (number, xid, id) = (%s, %s::xid8, %s)", *state)
-
-
 def test_a_longer_copy_adds_a_commit_that_a_shorter_one_has_journaled_past(source, copy, marks):
     bucket = source.bucket("")
     copy.fork()
@@ -164,9 +103,9 @@ def test_a_longer_copy_adds_a_commit_that_a_shorter_one_has_journaled_past(sourc
     longer = journal_state()
     for key in ("slow", "fast"):
         source.do(bucket, "put", key, b"a")
-    [(slow,)] = statements.rows("SELECT body ->> 'id' FROM change WHERE key = 'slow'")
     set_journal_state(shorter)
-    compare(source, stranded_changes.journal, Difference(True, superseded=frozenset([slow])))
+    with uncommitted("slow"):
+        compare(source, stranded_changes.journal, Difference(True))
     set_journal_state(longer)
 
     compare(source, stranded_changes.journal, Difference(True))
@@ -212,67 +151,12 @@ def test_the_delete_of_a_write_that_is_in_the_journal_is_not_left_out(
     assert copy.versions() == []
 
 
-def test_a_write_that_a_rebuilt_primary_has_deleted_is_displaced(source, copy):
-    bucket = source.bucket("")
-    source.do(bucket, "put", "key", b"a")
-    copy_changes()
-    copy.fork()
-    source.do(bucket, "put", "key", b"ab")
-    [(lost,)] = statements.rows("SELECT id::text FROM version")
-    copy.sql("DELETE FROM change")
-    copy.sql("UPDATE database_history SET position = position + 1000")
-    copy.sql("SELECT history_begin('rebuild')")
-    with copy.in_copy(bucket) as here:
-        source.do(here, "delete", "key")
-    copy.sql("UPDATE change SET xid = '3'")
-
-    difference = compare(source, stranded_changes.compare_former, has_journaled=False)
-
-    assert (difference.needs_merge, difference.displaced) == (True, {lost})
-
-
 def test_a_file_has_only_whole_transactions(monkeypatch):
     monkeypatch.setattr(journal_tail, "MOST_CHANGES", 2)
 
     found = journal_tail.batches((xid, 0, "") for xid in (1, 2, 2, 3))
 
     assert [[one[0] for one in batch] for batch in found] == [[1, 2, 2], [3]]
-
-
-def test_a_former_copy_does_not_bring_back_what_another_has_left_out(source, copy, marks):
-    bucket = source.bucket("")
-    source.do(bucket, "put", "key", b"a")
-    copy.fork()
-    for body in (b"ab", b"abc"):
-        source.do(bucket, "put", "key", body)
-    with copy.in_copy(bucket) as here:
-        source.do(here, "delete", "key")
-    first = compare(source, stranded_changes.compare, Origin.STANDBY)
-    compare(source, stranded_changes.journal, first)
-    copy.sql("UPDATE database_history SET position = position + 1000")
-
-    second = compare(source, stranded_changes.compare_former, has_journaled=False)
-
-    assert second == first._replace(needs_merge=False)
-
-
-def test_a_journal_counts_as_replaced_only_if_the_recovered_drives_answer(source, copy):
-    bucket = source.bucket("")
-    copy.fork()
-    credentials.disable(bucket.access_key)
-    copy.sql("DELETE FROM change")
-    copy.sql("UPDATE database_history SET position = position + 1000")
-    statements.changed("UPDATE journal_state SET snapshot = snapshot - 1")
-    assert not compare(source, stranded_changes.compare_former, has_journaled=False).needs_merge
-
-    copy.sql(
-        "INSERT INTO drive SELECT (jsonb_populate_record("
-        "d, jsonb_build_object('id', 99, 'uuid', gen_random_uuid(), 'path', '/silent'))).*"
-        " FROM drive d LIMIT 1"
-    )
-
-    with pytest.raises(JournalUnreachable):
-        compare(source, stranded_changes.compare_former, has_journaled=False)
 
 
 def test_only_an_operator_gives_up_commits_that_cannot_be_read(source, copy):
@@ -410,109 +294,6 @@ def test_a_journal_on_absent_drives_is_awaited_and_one_on_its_own_is_read(source
     assert (copy.versions(), len(marks)) == ([("last", 3)], 1)
 
 
-def stop_serving_the_journal(source):
-    """Returns the drives that have it, as directories."""
-    settle()
-    paths = spill(source.storage, source.below / "own")
-    holders = {number: path for number, path in paths.items() if (path / "journal").exists()}
-    source.storage.lost |= set(holders)
-    return open_all(list(holders.values()))[0]
-
-
-@pytest.mark.parametrize("has_drives", [False, True])
-@pytest.mark.parametrize(("later_files", "is_replaced"), [(0, False), (1, False), (2, True)])
-def test_an_unserved_journal_counts_as_replaced_only_if_the_recovery_knew_later_files(
-    source, copy, has_drives, later_files, is_replaced
-):
-    bucket = source.bucket("")
-    copy.fork()
-    credentials.disable(bucket.access_key)
-    copy.sql("DELETE FROM change")
-    copy.sql("UPDATE database_history SET position = position + 1000")
-    own = stop_serving_the_journal(source)[: int(has_drives)]
-    copy.sql(
-        "INSERT INTO drive_coverage (drive_id, state, journal_number)"
-        " SELECT unnest(%s), 'unverified', %s",
-        list(source.storage.lost),
-        statements.one("SELECT number FROM journal_state") + later_files,
-    )
-
-    found = compare(source, stranded_changes.compare_former, own, has_journaled=False)
-
-    assert (found.needs_merge, found.restricts) == (not is_replaced, not is_replaced)
-
-
-@pytest.mark.parametrize(
-    ("cause", "is_trimmed", "expected"),
-    [("start", True, False), ("start", False, True), ("rebuild", True, True)],
-)
-def test_a_copy_that_the_cluster_has_left_behind_is_not_merged(
-    source, copy, cause, is_trimmed, expected
-):
-    bucket = source.bucket("")
-    copy.fork()
-    source.do(bucket, "put", "key", b"a")
-    if is_trimmed:
-        copy.sql("DELETE FROM change")
-    copy.sql("UPDATE database_history SET position = position + 1000")
-    copy.sql("SELECT history_begin(%s)", cause)
-
-    found = compare(source, stranded_changes.compare_former, has_journaled=False)
-
-    assert found.needs_merge == expected
-
-
-def test_a_much_older_primary_has_not_left_the_copy_behind(source, copy):
-    bucket = source.bucket("")
-    copy.fork()
-    statements.changed("DELETE FROM change")
-    source.do(bucket, "put", "key", b"a")
-    copy.sql("UPDATE database_history SET position = position + 1000")
-    copy.sql("SELECT history_begin('start')")
-
-    assert compare(source, stranded_changes.compare_former, has_journaled=False).needs_merge
-
-
-def test_changes_that_the_primary_has_trimmed_need_no_merge(source, copy):
-    bucket = source.bucket("")
-    source.do(bucket, "put", "key", b"a")
-    copy.fork()
-    copy.sql("UPDATE database_history SET position = 0")
-    copy.sql("DELETE FROM change WHERE at < (SELECT min(at) FROM change WHERE key = 'key')")
-
-    assert not compare(source, stranded_changes.compare_former, has_journaled=False).needs_merge
-
-
-def test_shared_changes_from_the_future_do_not_make_later_ones_look_trimmed(source, copy):
-    bucket = source.bucket("")
-    statements.changed("UPDATE change SET at = at + interval '9 years'")
-    copy.fork()
-    copy.sql("DELETE FROM change WHERE at < now()")
-    source.do(bucket, "put", "key", b"a")
-
-    assert compare(source, stranded_changes.compare_former, has_journaled=False).needs_merge
-
-
-def test_changes_in_a_later_snapshot_count_as_journaled(source, copy, monkeypatch):
-    bucket = source.bucket("")
-    copy.fork()
-    state = journal_state()
-    source.do(bucket, "put", "key", b"a")
-    copy_changes()
-    first = statements.one("SELECT snapshot FROM journal_state")
-    statements.changed("UPDATE journal_state SET snapshot_at = now() - interval '2 days'")
-    copy_changes("snapshot")
-    assert statements.changed(
-        "UPDATE journal_state SET snapshot = %s WHERE snapshot > %s", first, first
-    )
-    set_journal_state(state)
-    monkeypatch.setattr(journal_tail, "read", lambda *_: journal_tail.Tail(Place(0, 0), {}))
-    copy.sql("DELETE FROM change")
-    copy.sql("UPDATE database_history SET position = position + 1000")
-
-    assert not compare(source, stranded_changes.compare_former, has_journaled=False).needs_merge
-
-
 def test_no_drive_is_marked_if_the_primary_has_dropped_its_own_changes(source, copy, marks):
     bucket = source.bucket("")
     copy.fork()
@@ -523,42 +304,6 @@ def test_no_drive_is_marked_if_the_primary_has_dropped_its_own_changes(source, c
         compare(source, stranded_changes.journal, Difference(True))
 
     assert not marks
-
-
-def test_a_host_does_not_wait_for_its_own_drives(source, copy):
-    bucket = source.bucket("")
-    copy.fork()
-    credentials.disable(bucket.access_key)
-    copy.sql("DELETE FROM change; DELETE FROM drive_coverage")
-    copy.sql("UPDATE database_history SET position = position + 1000")
-    statements.changed("UPDATE journal_state SET snapshot = snapshot - 1")
-    own = stop_serving_the_journal(source)
-    for number, drive in zip(sorted(source.storage.lost), own, strict=True):
-        copy.sql("UPDATE drive SET uuid = %s WHERE id = %s", drive.drive, number)
-
-    found = compare(source, stranded_changes.compare_former, own, has_journaled=False)
-
-    assert not found.needs_merge
-
-
-def test_a_write_that_only_its_own_drives_have_journaled_is_not_contradicted(source, copy, marks):
-    bucket = source.bucket("")
-    source.do(bucket, "put", "key", b"a")
-    copy.fork()
-    state = journal_state()
-    source.do(bucket, "put", "key", b"ab")
-    copy_changes()
-    set_journal_state(state)
-    source.do(bucket, "put", "other", b"abcd")
-    with copy.in_copy(bucket) as here:
-        source.do(here, "put", "key", b"abc")
-    own = stop_serving_the_journal(source)
-
-    found = compare(source, stranded_changes.compare_former, own, has_journaled=False)
-    compare(source, stranded_changes.journal, found, own)
-
-    take_in(source)
-    assert sorted(size for _, size in copy.versions()) == [2, 3, 4]
 
 
 @pytest.mark.parametrize("position", [UNREADABLE, 9])
@@ -572,3 +317,73 @@ def test_the_hold_says_beforehand_that_a_reconcile_gives_commits_up(source, posi
     assert hold["drives_ahead"] == [drive]
     assert hold["drives_unmergeable"] == ([drive] if position == UNREADABLE else [])
     assert ("given up" in hold["reason"]) == (position == UNREADABLE)
+
+
+@contextmanager
+def journaled_on_an_absent_drive(source):
+    """The file with the changes so far is unrecorded, and no drive has it meanwhile."""
+    state, before = journal_state(), set(files(source.storage))
+    copy_changes()
+    set_journal_state(state)
+    [name] = set(files(source.storage)) - before
+    holders = [one.shards for one in source.storage.everything.values() if name in one.shards]
+    content, *_ = [one.pop(name) for one in holders]
+    yield
+    holders[0][name] = content
+
+
+@pytest.mark.parametrize("request_", [("put", "key", b"abcd"), ("delete", "key")])
+def test_a_file_that_returns_does_not_undo_what_was_left_out(source, copy, marks, request_):
+    bucket = source.bucket("")
+    source.do(bucket, "put", "key", b"a")
+    copy_changes()
+    copy.fork()
+    for key, body in (("key", b"ab"), ("other", b"a"), ("key", b"abc")):
+        source.do(bucket, "put", key, body)
+    with copy.in_copy(bucket) as here:
+        source.do(here, *request_)
+    with journaled_on_an_absent_drive(source):
+        difference = compare(source, stranded_changes.compare, Origin.PRIMARY)
+        compare(source, stranded_changes.journal, difference)
+
+    assert compare(source, stranded_changes.compare, Origin.PRIMARY) == difference
+    take_in(source)
+
+    found = [(key.partition("-")[0], size) for key, size in copy.versions()]
+    assert found == [("key", 4)] * (request_[0] == "put") + [("key.recovered", 3), ("other", 1)]
+    assert not copy.sql("SELECT 1 FROM bucket_document WHERE kind = 'conflict'")
+
+
+@pytest.mark.parametrize("is_added_later", [False, True])
+def test_a_file_that_returns_adds_a_commit_that_the_copy_lacked(
+    source, copy, marks, is_added_later
+):
+    bucket = source.bucket("")
+    copy_changes()
+    copy.fork()
+    for key in ("first", "slow", "fast"):
+        source.do(bucket, "put", key, b"a")
+    with journaled_on_an_absent_drive(source):
+        with uncommitted("slow"):
+            compare(source, stranded_changes.journal, Difference(True))
+        if is_added_later:
+            compare(source, stranded_changes.journal, Difference(True))
+
+    take_in(source)
+
+    assert copy.versions() == [("fast", 1), ("first", 1), ("slow", 1)]
+
+
+@pytest.mark.parametrize("difference", ["at = at + interval '1 s'", "id = id + 1000"])
+def test_a_continuation_by_another_database_is_refused(source, copy, marks, difference):
+    bucket = source.bucket("")
+    copy_changes()
+    copy.fork()
+    for key in ("first", "last"):
+        source.do(bucket, "put", key, b"a")
+    with journaled_on_an_absent_drive(source):
+        statements.changed(f"UPDATE change SET {difference} WHERE key = 'first'")
+        compare(source, stranded_changes.journal, Difference(True))
+
+    with pytest.raises(ConfigurationError, match="Two copies of the database"):
+        take_in(source)
