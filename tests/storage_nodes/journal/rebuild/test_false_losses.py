@@ -22,9 +22,9 @@ from objstore_core.django_helpers import statements
 from storage_nodes.formats.shard_name import ShardName
 from storage_nodes.journal.rebuild import directories, history, remote, salvage, server, shards
 from storage_nodes.node import keyfile
-from tests.storage_nodes.journal.rebuild.test_salvage import copy_drives, cut, reconcile
 from tests.support.drives import SealedPack, ask, forget, located
 from tests.support.namespace import acting
+from tests.support.older_drives import copy_drives, cut, reconcile
 from tests.support.work import perform
 from workers.handlers.integrity.repair import repair
 from workers.handlers.segments.encode import encode
