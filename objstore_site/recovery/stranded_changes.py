@@ -24,13 +24,13 @@ from objstore_core.tenants.policy import recovered_keys
 from objstore_site.recovery import ancestry, journal_tail
 from objstore_site.recovery.journal_source import AllDrives
 from storage_nodes.cluster import marking
-from storage_nodes.journal import files, newer_rules
+from storage_nodes.journal import continuations, files, newer_rules
 from storage_nodes.journal.checking import sources
 from storage_nodes.journal.checking.baseline import Baseline
 from storage_nodes.journal.checking.findings import JournalUnreachable, JournalUnusable
 from storage_nodes.journal.format import Encoder, Entry, JournalHeader, Place
 from storage_nodes.journal.rebuild.directories import Directory
-from storage_nodes.journal.rebuild.history import OMITTED, Visible
+from storage_nodes.journal.rebuild.history import Visible
 from storage_nodes.node.history_mark import Mark
 from workers.handlers.journaling.journal import KEEP_DAYS, MOST_CHANGES
 from workers.helpers.storage import Storage, run, storage
@@ -96,6 +96,8 @@ class Difference(NamedTuple):
     superseded: frozenset[str] = frozenset()
     # Those whose key clients have since deleted or overwritten. They are kept under another key.
     displaced: frozenset[str] = frozenset()
+    # The ids and keys of the changes to both, if the journal seemed to lack their write.
+    edited: frozenset[tuple[int, str]] = frozenset()
 
 
 class _Change(NamedTuple):
@@ -183,7 +185,11 @@ def _difference(
         for one in changes
     )
     needs_merge = obsolete < len(changes) or len(lacking) == MOST_CHANGES
-    return Difference(needs_merge, any(map(_may_restrict, changes)), superseded, displaced)
+    written = {one.body["id"] for one in changes if one.kind in _WRITES} & (superseded | displaced)
+    edited = frozenset(
+        (one.id, one.key) for one in changes if _is_about(one.kind, one.body, written)
+    )
+    return Difference(needs_merge, any(map(_may_restrict, changes)), superseded, displaced, edited)
 
 
 def _journaled_keys(
@@ -298,6 +304,8 @@ def journal(
     [(state,)] = standby.execute("SELECT journal_baseline()")
     lineage, tail = UUID(state["lineage"]), journal_tail.read(standby, source, state)
     last = tail.end
+    # A file that has appeared since the comparison has these unedited, so they are overridden.
+    tail = tail._replace(keys=dict(tail.keys.items() - difference.edited))
     changes = journal_tail.continuation(standby, state, tail, snapshot)
     edited = ((xid, row, _edited(payload, difference)) for xid, row, payload in changes)
     for batch in journal_tail.batches(edited):
@@ -344,12 +352,10 @@ def _edited(payload: str, difference: Difference) -> str:
     """The change as it is journaled. It overrides the original, which an absent drive may have."""
     entry = json.loads(payload)
     if _is_about(entry["kind"], entry["body"], difference.superseded):
-        return json.dumps(dict.fromkeys(entry) | {"kind": OMITTED, "at": entry["at"], "body": {}})
+        return continuations.omitted(entry)
     if _is_about(entry["kind"], entry["body"], difference.displaced):
-        for fields in (entry["body"], entry["body"].get("set", {})):
-            fields.pop("acl", None)  # the client may have meant to end access to it
         key = recovered_keys.name(entry["key"], UUID(entry["body"]["id"]))
-        return json.dumps(entry | {"key": key})
+        return continuations.displaced(entry, key)
     return payload
 
 

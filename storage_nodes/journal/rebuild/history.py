@@ -9,13 +9,12 @@ what it follows, so a hole cannot hide; copies are read until one verifies to it
 
 from __future__ import annotations
 
-import heapq
 import json
 import os
 from collections.abc import Iterator, Sequence
 from contextlib import suppress
 from dataclasses import dataclass, field
-from itertools import pairwise
+from itertools import chain, pairwise
 from pathlib import Path
 from typing import Any
 from uuid import UUID
@@ -24,6 +23,7 @@ import orjson
 
 from objstore_core.base.errors import BadFormat, ShardCorrupt
 from storage_nodes.formats.shard_name import JournalName
+from storage_nodes.journal import continuations
 from storage_nodes.journal.format import (
     FOOTER_SIZE,
     HEADER_SIZE,
@@ -38,8 +38,6 @@ from storage_nodes.journal.format import (
 from storage_nodes.journal.rebuild.directories import Directory
 
 DAMAGED = (ShardCorrupt, BadFormat, OSError)
-# The kind of an entry that stands for a change which a continuation leaves out.
-OMITTED = "omitted"
 
 
 @dataclass(frozen=True, slots=True)
@@ -109,26 +107,18 @@ class History:
     def _original(self) -> list[File]:
         return [file for file in self.segments if not file.name.is_continuation]
 
-    def _continued(self) -> dict[int, Entry]:
-        """The entries of the continuations, by id. The first file with a change decides on it."""
-        found = [file for file in self.segments if file.name.is_continuation]
-        return {entry.id: entry for file in reversed(found) for entry in _entries(file)}
+    @property
+    def _continuations(self) -> list[File]:
+        return [file for file in self.segments if file.name.is_continuation]
 
     def _has_foreign_continuation(self) -> bool:
-        """A continuation may edit or lack changes of the original files, but has no others there.
-
-        They overlap if an original file was only on absent drives when it was written.
-        """
-        if not (continued := self._continued()):
+        if not (found := self._continuations):
             return False
-        start = min(file.header.after for file in self.segments if file.name.is_continuation)
-        rivals = [file for file in self._original if file.footer.last > start]
-        times = {one.id: _loaded(one.payload)["at"] for file in rivals for one in _entries(file)}
-        return any(
-            times[one.id] != _loaded(one.payload)["at"]
-            if one.id in times
-            else any(file.header.after < _place(one) <= file.footer.last for file in rivals)
-            for one in continued.values()
+        rivals = [file for file in self._original if file.footer.last > found[0].header.after]
+        return continuations.are_foreign(
+            chain.from_iterable(map(_entries, found)),
+            chain.from_iterable(map(_entries, rivals)),
+            [(file.header.after, file.footer.last) for file in rivals],
         )
 
     def snapshot_rows(self) -> Iterator[tuple[str, bytes]]:
@@ -143,29 +133,20 @@ class History:
     def changes(self) -> Iterator[Entry]:
         """Every change the snapshot did not see, once, in order; after `snapshot_rows`."""
         visible = Visible.parse(str(self.about["visible"]))
-        after, continued = self.snapshot.header.after, self._continued()
-        original = (one for one in _once(self._original, after) if one.id not in continued)
-        added = (
-            one
-            for one in continued.values()
-            if _place(one) > after and _loaded(one.payload)["kind"] != OMITTED
-        )
-        for entry in heapq.merge(original, sorted(added, key=_place), key=_place):
-            if not visible.sees(entry.xid):
-                yield entry
+        after = self.snapshot.header.after
+        entries = _once(self._original, after)
+        if found := self._continuations:
+            entries = continuations.combined(entries, chain(*map(_entries, found)), after)
+        return (entry for entry in entries if not visible.sees(entry.xid))
 
 
 def _once(files: Sequence[File], at: Place) -> Iterator[Entry]:
     """The entries after `at`, of files that may repeat each other."""
     for file in files:
         for entry in _entries(file):
-            if (place := _place(entry)) > at:
+            if (place := Place(entry.xid, entry.id)) > at:
                 at = place
                 yield entry
-
-
-def _place(entry: Entry) -> Place:
-    return Place(entry.xid, entry.id)
 
 
 def _loaded(payload: bytes) -> dict[str, Any]:

@@ -320,10 +320,10 @@ def test_the_hold_says_beforehand_that_a_reconcile_gives_commits_up(source, posi
 
 
 @contextmanager
-def journaled_on_an_absent_drive(source):
+def on_an_absent_drive(source, write=copy_changes):
     """The file with the changes so far is unrecorded, and no drive has it meanwhile."""
     state, before = journal_state(), set(files(source.storage))
-    copy_changes()
+    write()
     set_journal_state(state)
     [name] = set(files(source.storage)) - before
     holders = [one.shards for one in source.storage.everything.values() if name in one.shards]
@@ -342,7 +342,7 @@ def test_a_file_that_returns_does_not_undo_what_was_left_out(source, copy, marks
         source.do(bucket, "put", key, body)
     with copy.in_copy(bucket) as here:
         source.do(here, *request_)
-    with journaled_on_an_absent_drive(source):
+    with on_an_absent_drive(source):
         difference = compare(source, stranded_changes.compare, Origin.PRIMARY)
         compare(source, stranded_changes.journal, difference)
 
@@ -363,7 +363,7 @@ def test_a_file_that_returns_adds_a_commit_that_the_copy_lacked(
     copy.fork()
     for key in ("first", "slow", "fast"):
         source.do(bucket, "put", key, b"a")
-    with journaled_on_an_absent_drive(source):
+    with on_an_absent_drive(source):
         with uncommitted("slow"):
             compare(source, stranded_changes.journal, Difference(True))
         if is_added_later:
@@ -381,9 +381,44 @@ def test_a_continuation_by_another_database_is_refused(source, copy, marks, diff
     copy.fork()
     for key in ("first", "last"):
         source.do(bucket, "put", key, b"a")
-    with journaled_on_an_absent_drive(source):
+    with on_an_absent_drive(source):
         statements.changed(f"UPDATE change SET {difference} WHERE key = 'first'")
         compare(source, stranded_changes.journal, Difference(True))
 
     with pytest.raises(ConfigurationError, match="Two copies of the database"):
         take_in(source)
+
+
+def test_two_continuations_by_different_databases_are_refused(source, copy, marks):
+    bucket = source.bucket("")
+    copy_changes()
+    copy.fork()
+    source.do(bucket, "put", "key", b"a")
+    with on_an_absent_drive(
+        source, lambda: compare(source, stranded_changes.journal, Difference(True))
+    ):
+        statements.changed("UPDATE change SET at = at + interval '1 s' WHERE key = 'key'")
+        compare(source, stranded_changes.journal, Difference(True))
+
+    with pytest.raises(ConfigurationError, match="Two copies of the database"):
+        take_in(source)
+
+
+def test_a_file_that_returns_right_after_the_comparison_is_overridden(source, copy, marks):
+    bucket = source.bucket("")
+    source.do(bucket, "put", "key", b"a")
+    copy_changes()
+    copy.fork()
+    source.do(bucket, "put", "key", b"ab")
+    with on_an_absent_drive(source):
+        source.do(bucket, "delete", "key")
+        with copy.in_copy(bucket) as here:
+            source.do(here, "delete", "key")
+        difference = compare(source, stranded_changes.compare, Origin.STANDBY)
+
+    compare(source, stranded_changes.journal, difference)
+    written = files(source.storage)
+    compare(source, stranded_changes.journal, difference)
+    take_in(source)
+
+    assert (copy.versions(), files(source.storage)) == ([], written)
