@@ -6,6 +6,7 @@ It reads the drives' marks, lists their journals, and looks for the files of the
 from __future__ import annotations
 
 from collections.abc import Sequence
+from contextlib import suppress
 
 from objstore_core.base.db.conninfo import Connection
 from storage_nodes.formats.shard_name import ShardName
@@ -28,10 +29,16 @@ SELECT id, epoch, drives, layout, storage_policy
  WHERE state <> 'dead' AND EXISTS (SELECT FROM extent WHERE segment_id = s.id)
    AND NOT EXISTS (SELECT FROM segment_shard WHERE segment_id = s.id)
 """
+_ABSENT_DRIVES = """
+SELECT id FROM drive WHERE id <> ALL (%(here)s)
+   AND node_id IN (SELECT node_id FROM drive WHERE id = ANY (%(here)s))
+"""
 _WITH_TOO_FEW_SHARDS = """
 SELECT FROM segment s JOIN segment_shard b ON (b.segment_id, b.epoch) = (s.id, s.epoch)
  WHERE b.state = 'missing' AND b.drive_id IS NOT NULL GROUP BY s.id
-HAVING cardinality(s.drives) - count(*) < CASE
+HAVING cardinality(s.drives) - count(*) - cardinality(ARRAY(
+           SELECT id FROM drive WHERE id = ANY (s.drives) AND state IN ('gone', 'removed')
+           EXCEPT SELECT unnest(array_agg(b.drive_id)))) < CASE
        WHEN s.layout = 'coded' AND starts_with(s.storage_policy, 'ec-')
        THEN split_part(s.storage_policy, '-', 2)::integer ELSE 1 END
 """
@@ -69,12 +76,18 @@ def database_has_more(connection: Connection, directories: Sequence[Directory]) 
         numbers = (name.number for one in directories for name in one.journal())
         if drives.keys() & set(holders) and max(numbers, default=0) < last:
             return True
+    absent = {row[0] for row in connection.execute(_ABSENT_DRIVES, {"here": list(drives)})}
     for segment, epoch, holders, layout, name in connection.execute(_NEWEST_SEGMENTS):
-        possible = sum(
-            drive not in drives or _may_exist(drives[drive], ShardName(segment, epoch, index))
+        possible = [
+            drive
             for index, drive in enumerate(holders)
-        )
-        if possible < (policy(name).needed if layout == "coded" else 1):
+            if drive not in drives or _may_exist(drives[drive], ShardName(segment, epoch, index))
+        ]
+        needed = policy(name).needed if layout == "coded" else 1
+        if len(possible) < needed:
+            return True
+        needs_absent = len(possible) < len(holders) and len(set(possible) - absent) < needed
+        if needs_absent and _has_earlier_files(directories, ShardName(segment, epoch, 0)):
             return True
     return False
 
@@ -82,6 +95,17 @@ def database_has_more(connection: Connection, directories: Sequence[Directory]) 
 def has_known_losses(connection: Connection) -> bool:
     """Whether reads or checks have found a segment with too few files."""
     return bool(connection.execute(_WITH_TOO_FEW_SHARDS).rowcount)
+
+
+def _has_earlier_files(directories: Sequence[Directory], name: ShardName) -> bool:
+    """Whether a drive has a file of this segment that belongs to another layout."""
+    own = f"{name.segment.hex}.{name.epoch}."
+    for directory in directories:
+        with suppress(OSError):
+            found = directory.file(name).parent.glob(f"{name.segment.hex}.*")
+            if any(not file.name.startswith(own) for file in found):
+                return True
+    return False
 
 
 def _may_exist(directory: Directory, name: ShardName) -> bool:

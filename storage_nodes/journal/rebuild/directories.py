@@ -125,7 +125,7 @@ class Directory:
     def restore(self, name: ShardName) -> FoundShard | None:
         """Give a trashed shard that is still needed its name back; None where it is of no use."""
         try:
-            self.file(name).parent.mkdir(parents=True, exist_ok=True)
+            self._make_folders(name)
             with suppress(FileExistsError):
                 self._naming.link_or_copy(str(self.trashed[name].absolute()), name.path)
             for each in self.file(name).parents[:3]:  # both levels below `shards` may be new
@@ -134,16 +134,26 @@ class Directory:
             return None
         return self._look_at(self.file(name), name)
 
-    def publish(self, name: ShardName, content: bytes) -> bool:
-        """Write a new shard durably. False if the drive cannot take it."""
+    def publish(self, name: ShardName, content: bytes) -> FoundShard | None:
+        """Write a new shard durably, and read it back. None if the drive cannot take it."""
         try:
-            self.file(name).parent.mkdir(parents=True, exist_ok=True)
+            self._make_folders(name)
             replace_durably(self.file(name), content, like=(self.path / IDENTITY).stat())
             for each in self.file(name).parents[1:4]:
                 sync_directory(each)
+            is_intact = self.file(name).read_bytes() == content
         except OSError:
-            return False
-        return True
+            return None
+        return self._look_at(self.file(name), name) if is_intact else None
+
+    def _make_folders(self, name: ShardName) -> None:
+        """They belong to the drive's owner, even if root runs the recovery."""
+        owner = (self.path / IDENTITY).stat()
+        for folder in reversed(self.file(name).parents[:3]):
+            with suppress(FileExistsError):
+                folder.mkdir()
+                if os.geteuid() == 0 and folder.stat().st_uid != owner.st_uid:
+                    os.chown(folder, owner.st_uid, owner.st_gid)
 
     def _look_at(self, path: Path, name: ShardName) -> FoundShard | None:
         try:

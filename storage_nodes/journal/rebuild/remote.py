@@ -137,9 +137,9 @@ class RemoteDirectory(Directory):
     def quarantine(self, name: ShardName, reason: str) -> bool:
         return bool(self._host.ask(bool, "quarantine", self.drive, name, reason))
 
-    def publish(self, name: ShardName, content: bytes) -> bool:
+    def publish(self, name: ShardName, content: bytes) -> FoundShard | None:
         """Another host takes no new files during a recovery."""
-        return False
+        return None
 
     def restore(self, name: ShardName) -> FoundShard | None:
         found: FoundShard | None = self._host.ask(FoundShard | None, "restore", self.drive, name)

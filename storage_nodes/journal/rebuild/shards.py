@@ -47,6 +47,11 @@ _NOT_LINKED = (
     "{path}: some files could not be linked into quarantine, and stay in place. The Django admin"
     " lists those that the store does not use under Kept shards."
 )
+_MOVED = "Segment {old} needs a missing drive. What its earlier copies had is now in segment {new}."
+_NOT_MOVED = (
+    "Segment {old} needs a missing drive. Its earlier copies have some of its objects, but no drive"
+    " of this host could take them. Make room on one, and run `objstore reconcile`."
+)
 
 # The database sorts the shards by segment, because they may not fit in memory.
 _FOUND = "CREATE TEMP TABLE found_shard (id uuid, drive_and_shard text) ON COMMIT DROP"
@@ -352,9 +357,15 @@ class Reconciler:
         if copies.are_complete:
             segment_files.take_staged_copies(segment, found)
             self._use_other_layout(segment)
-        elif copies.intact and (pack := copies.move_intact_records()):
+        elif copies.intact and (moved := copies.move_intact_records()):
+            pack, copy = moved
+            encoded = msgspec.json.encode((pack.drives[0], copy)).decode()
+            self._connection.execute("INSERT INTO found_shard VALUES (%s, %s)", (pack.id, encoded))
             self._use_again(pack)
             self._owe(pack, list(range(1, len(pack.drives))))
+            self._report.notes.append(_MOVED.format(old=segment.id, new=pack.id))
+        elif copies.intact:
+            self._report.notes.append(_NOT_MOVED.format(old=segment.id))
 
     def _is_damaged(self, segment: Segment, index: int) -> bool:
         directory = self._by_drive.get(segment.drives[index])

@@ -16,12 +16,15 @@ from objstore_core.base.names import new_id
 from storage_nodes.formats import pack_format
 from storage_nodes.formats.shard_file import HEADER_SIZE, ShardHeader
 from storage_nodes.formats.shard_name import ShardName
-from storage_nodes.journal.rebuild.directories import Directory
+from storage_nodes.journal.rebuild.directories import Directory, FoundShard
 from storage_nodes.journal.rebuild.segment_files import Segment
 from storage_nodes.policy import policy
 
 _RECORDS = 'SELECT DISTINCT "offset", record_size FROM extent WHERE segment_id = %s'
-_TARGETS = "SELECT id FROM drive WHERE state <> 'removed' ORDER BY state <> 'active', id"
+_TARGETS = """
+SELECT id FROM drive WHERE state <> 'removed' AND group_name = %s
+ ORDER BY state <> 'active', draining, id
+"""
 _ADD_PACK = """
 INSERT INTO segment (id, storage_policy, layout, state, size, drives, sealed_at)
 VALUES (%s, %s, 'replicated', 'sealed', %s, %s, now())
@@ -54,25 +57,25 @@ class StagedCopies:
         """Whether every record in use verifies in one of the copies."""
         return len(self.intact) == len(self._wanted)
 
-    def move_intact_records(self) -> Segment | None:
-        """Returns the new pack, which has one copy. None if no drive can take it."""
-        pack_id, width = new_id(), policy(self._copies.policy).staged().width
+    def move_intact_records(self) -> tuple[Segment, FoundShard] | None:
+        """Returns the new pack and its one copy. None if no drive can take it."""
+        pack_id, staged = new_id(), policy(self._copies.policy).staged()
         content, offsets = self._packed(pack_id)
         name = ShardName(pack_id, 1, 0)
-        for (drive,) in self._connection.execute(_TARGETS).fetchall():
-            directory = self._drives.get(drive)
-            if directory and directory.publish(
-                name, ShardHeader.of_copy(directory.cluster, name, width).pack() + content
-            ):
-                break
+        for (drive,) in self._connection.execute(_TARGETS, [staged.group]).fetchall():
+            if directory := self._drives.get(drive):
+                header = ShardHeader.of_copy(directory.cluster, name, staged.width)
+                if copy := directory.publish(name, header.pack() + content):
+                    break
         else:
             return None
-        drives, rules = [drive, *[0] * (width - 1)], self._copies.policy
+        drives, rules = [drive, *[0] * (staged.width - 1)], self._copies.policy
         self._connection.execute(_ADD_PACK, (pack_id, rules, len(content), drives))
         self._connection.execute(
             _MOVE, (pack_id, list(offsets), list(offsets.values()), self._copies.id)
         )
-        return Segment(pack_id, rules, "replicated", "sealed", 1, drives, len(content), None, None)
+        pack = Segment(pack_id, rules, "replicated", "sealed", 1, drives, len(content), None, None)
+        return pack, copy
 
     def _read(self, content: memoryview) -> None:
         for offset, size in self._wanted.items():

@@ -1,15 +1,19 @@
 """A pack was encoded while the drives were copied, and a drive with a coded shard is missing."""
 
 import errno
+import os
 
+import psycopg
 import pytest
 
 from objstore_core.base.io import files as durable_files
+from objstore_site.recovery import comparison
 from storage_nodes.formats.pack_format import parse_record, record_length, scan
 from storage_nodes.formats.shard_file import HEADER_SIZE
 from storage_nodes.formats.shard_name import ShardName
+from storage_nodes.node.identity import IDENTITY
 from tests.support.drives import SealedPack, ask, located
-from tests.support.older_drives import copy_drives, cut, reconcile
+from tests.support.older_drives import are_older, copy_drives, cut, reconcile
 from tests.support.work import perform
 from workers.handlers.integrity.repair import repair
 from workers.handlers.segments.encode import encode
@@ -66,7 +70,9 @@ def test_short_copies_give_their_records_and_the_rest_returns_with_the_drive(sou
     *early, last = pack.payloads
     (paths, absent), before, place = short, shard_files(source), located(last)
 
+    assert are_older(source, paths)
     assert reconcile(source, paths) == reconcile(source, paths) == [pack.id]
+    assert not are_older(source, paths)
 
     assert (layout(pack), located(last)) == ("coded", place)
     [file] = shard_files(source) - before
@@ -117,6 +123,25 @@ def test_nothing_moves_while_the_drives_are_full(source, pack, short, monkeypatc
 
     assert layout(pack) == "coded"
     assert {located(one)[0] for one in pack.payloads} == {pack.id}
+    with psycopg.connect(source.url) as connection:
+        assert comparison.has_known_losses(connection)  # so the command tries again
+
+
+def test_the_new_pack_stays_in_its_group_and_belongs_to_the_drives_owner(source, pack, short):
+    paths, before = short[0], shard_files(source)
+    target = max(paths)
+    ask("UPDATE drive SET group_name = 'fast' WHERE id <> %s RETURNING id", target)
+    owner = os.geteuid() or 1234
+    os.chown(paths[target] / IDENTITY, owner, -1)
+    folders = set(paths[target].glob("shards/**/*"))
+
+    reconcile(source, paths)
+
+    [file] = shard_files(source) - before
+    assert file.is_relative_to(paths[target])
+    assert {one.stat().st_uid for one in set(paths[target].glob("shards/**/*")) - folders} == {
+        owner
+    }
 
 
 def test_copies_in_the_trash_are_not_used_while_drives_may_return(source, pack):
