@@ -67,8 +67,13 @@ def drives_have_more(connection: Connection, directories: Sequence[Directory]) -
     return is_further and not connection.execute(_HAS_CHANGE, journal.last).rowcount
 
 
-def database_has_more(connection: Connection, directories: Sequence[Directory]) -> bool:
-    """Whether the database names files that these local drives should have, and all lack."""
+def database_has_more(
+    connection: Connection, directories: Sequence[Directory], *, is_asked: bool = False
+) -> bool:
+    """Whether the database names files that these local drives should have, and all lack.
+
+    `is_asked` if an operator wants a recovery. Absent drives alone can then be a reason for one.
+    """
     by_uuid = {one.drive: one for one in directories}
     rows = connection.execute("SELECT id, uuid FROM drive")
     drives = {number: by_uuid[uuid] for number, uuid in rows if uuid in by_uuid}
@@ -86,7 +91,8 @@ def database_has_more(connection: Connection, directories: Sequence[Directory]) 
         needed = policy(name).needed if layout == "coded" else 1
         if len(possible) < needed:
             return True
-        needs_absent = len(possible) < len(holders) and len(set(possible) - absent) < needed
+        is_suspect = is_asked or len(possible) < len(holders)
+        needs_absent = is_suspect and len(set(possible) - absent) < needed
         if needs_absent and _has_earlier_files(directories, ShardName(segment, epoch, 0)):
             return True
     return False

@@ -48,10 +48,11 @@ def combined(
 
 
 def are_foreign(
-    continued: Iterable[Entry], original: Iterable[Entry], ranges: Sequence[tuple[Place, Place]]
+    continued: Sequence[Entry], original: Iterable[Entry], ranges: Sequence[tuple[Place, Place]]
 ) -> bool:
     """Whether they come from different databases. `original` has all changes in the `ranges`."""
-    times = {entry.id: _read(entry)["at"] for entry in original}
+    wanted = {entry.id for entry in continued}
+    times = {entry.id: _read(entry)["at"] for entry in original if entry.id in wanted}
     for entry in continued:
         if entry.id not in times and any(low < _place(entry) <= high for low, high in ranges):
             return True

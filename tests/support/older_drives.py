@@ -24,9 +24,11 @@ def reconcile(source, paths):
         return Reconciler(connection, opened, Report()).after_restore()
 
 
-def are_older(source, paths):
+def are_older(source, paths, **options):
     with psycopg.connect(source.url) as connection:
-        return comparison.database_has_more(connection, directories.open_all([*paths.values()])[0])
+        return comparison.database_has_more(
+            connection, directories.open_all([*paths.values()])[0], **options
+        )
 
 
 def cut(paths, pack, offset, drives):

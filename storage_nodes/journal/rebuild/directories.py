@@ -152,7 +152,7 @@ class Directory:
         for folder in reversed(self.file(name).parents[:3]):
             with suppress(FileExistsError):
                 folder.mkdir()
-                if os.geteuid() == 0 and folder.stat().st_uid != owner.st_uid:
+                with suppress(OSError):  # only root may, and not on every file system
                     os.chown(folder, owner.st_uid, owner.st_gid)
 
     def _look_at(self, path: Path, name: ShardName) -> FoundShard | None:

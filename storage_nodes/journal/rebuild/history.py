@@ -114,11 +114,10 @@ class History:
     def _has_foreign_continuation(self) -> bool:
         if not (found := self._continuations):
             return False
-        rivals = [file for file in self._original if file.footer.last > found[0].header.after]
         return continuations.are_foreign(
-            chain.from_iterable(map(_entries, found)),
-            chain.from_iterable(map(_entries, rivals)),
-            [(file.header.after, file.footer.last) for file in rivals],
+            [entry for file in found for entry in _entries(file)],
+            chain.from_iterable(map(_entries, self._original)),
+            [(file.header.after, file.footer.last) for file in self._original],
         )
 
     def snapshot_rows(self) -> Iterator[tuple[str, bytes]]:

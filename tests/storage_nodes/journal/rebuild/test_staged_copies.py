@@ -154,3 +154,18 @@ def test_copies_in_the_trash_are_not_used_while_drives_may_return(source, pack):
     assert reconcile(source, paths) == [pack.id]
 
     assert layout(pack) == "coded"
+
+
+def test_absent_drives_alone_are_a_reason_to_recover_only_for_an_operator(source, pack):
+    paths = copy_drives(source)
+    perform(encode, pack.id)
+    [(epoch, drives)] = ask("SELECT epoch, drives FROM segment WHERE id = %s", pack.id)
+    kept = next((one for one in drives if one in pack.drives), drives[0])
+    name = ShardName(pack.id, epoch, drives.index(kept))
+    (paths[kept] / name.path).parent.mkdir(parents=True, exist_ok=True)
+    (paths[kept] / name.path).write_bytes(source.storage.everything[kept].shards[name])
+    ask("UPDATE drive SET node_id = (SELECT id FROM node LIMIT 1), path = id RETURNING id")
+    present = {one: path for one, path in paths.items() if one == kept or one not in drives}
+
+    assert not are_older(source, present)
+    assert are_older(source, present, is_asked=True)
