@@ -34,11 +34,16 @@ SELECT id FROM drive WHERE id <> ALL (%(here)s)
    AND node_id IN (SELECT node_id FROM drive WHERE id = ANY (%(here)s))
 """
 _WITH_TOO_FEW_SHARDS = """
-SELECT FROM segment s JOIN segment_shard b ON (b.segment_id, b.epoch) = (s.id, s.epoch)
- WHERE b.state = 'missing' AND b.drive_id IS NOT NULL GROUP BY s.id
-HAVING cardinality(s.drives) - count(*) - cardinality(ARRAY(
-           SELECT id FROM drive WHERE id = ANY (s.drives) AND state IN ('gone', 'removed')
-           EXCEPT SELECT unnest(array_agg(b.drive_id)))) < CASE
+WITH lacking (id, drive) AS (
+    SELECT s.id, b.drive_id
+      FROM segment s JOIN segment_shard b ON (b.segment_id, b.epoch) = (s.id, s.epoch)
+     WHERE b.state = 'missing' AND b.drive_id IS NOT NULL
+    UNION
+    SELECT s.id, d.id FROM drive d JOIN segment s ON s.drives @> ARRAY[d.id::integer]
+     WHERE d.state IN ('gone', 'removed') AND s.layout = 'coded'
+       AND EXISTS (SELECT FROM extent WHERE segment_id = s.id))
+SELECT FROM segment s JOIN lacking USING (id) GROUP BY s.id
+HAVING cardinality(s.drives) - count(*) < CASE
        WHEN s.layout = 'coded' AND starts_with(s.storage_policy, 'ec-')
        THEN split_part(s.storage_policy, '-', 2)::integer ELSE 1 END
 """
@@ -67,13 +72,8 @@ def drives_have_more(connection: Connection, directories: Sequence[Directory]) -
     return is_further and not connection.execute(_HAS_CHANGE, journal.last).rowcount
 
 
-def database_has_more(
-    connection: Connection, directories: Sequence[Directory], *, is_asked: bool = False
-) -> bool:
-    """Whether the database names files that these local drives should have, and all lack.
-
-    `is_asked` if an operator wants a recovery. Absent drives alone can then be a reason for one.
-    """
+def database_has_more(connection: Connection, directories: Sequence[Directory]) -> bool:
+    """Whether the database names files that these local drives should have, and all lack."""
     by_uuid = {one.drive: one for one in directories}
     rows = connection.execute("SELECT id, uuid FROM drive")
     drives = {number: by_uuid[uuid] for number, uuid in rows if uuid in by_uuid}
@@ -91,15 +91,14 @@ def database_has_more(
         needed = policy(name).needed if layout == "coded" else 1
         if len(possible) < needed:
             return True
-        is_suspect = is_asked or len(possible) < len(holders)
-        needs_absent = is_suspect and len(set(possible) - absent) < needed
+        needs_absent = len(possible) < len(holders) and len(set(possible) - absent) < needed
         if needs_absent and _has_earlier_files(directories, ShardName(segment, epoch, 0)):
             return True
     return False
 
 
 def has_known_losses(connection: Connection) -> bool:
-    """Whether reads or checks have found a segment with too few files."""
+    """Whether reads or checks have found a segment with too few files, or too few drives."""
     return bool(connection.execute(_WITH_TOO_FEW_SHARDS).rowcount)
 
 

@@ -135,7 +135,7 @@ def is_needed(connection: Connection, directories: Sequence[Directory], plan: Pl
     return (
         bool(is_outdated)
         or comparison.has_known_losses(connection)
-        or comparison.database_has_more(connection, local, is_asked=plan.cause == RECONCILE)
+        or comparison.database_has_more(connection, local)
     )
 
 

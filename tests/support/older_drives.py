@@ -24,11 +24,9 @@ def reconcile(source, paths):
         return Reconciler(connection, opened, Report()).after_restore()
 
 
-def are_older(source, paths, **options):
+def are_older(source, paths):
     with psycopg.connect(source.url) as connection:
-        return comparison.database_has_more(
-            connection, directories.open_all([*paths.values()])[0], **options
-        )
+        return comparison.database_has_more(connection, directories.open_all([*paths.values()])[0])
 
 
 def cut(paths, pack, offset, drives):

@@ -168,4 +168,8 @@ def test_absent_drives_alone_are_a_reason_to_recover_only_for_an_operator(source
     present = {one: path for one, path in paths.items() if one == kept or one not in drives}
 
     assert not are_older(source, present)
-    assert are_older(source, present, is_asked=True)
+    with psycopg.connect(source.url, autocommit=True) as connection:
+        for count, expected in ((2, False), (3, True)):
+            gone = [one for one in drives if one != kept][:count]
+            connection.execute("UPDATE drive SET state = 'gone' WHERE id = ANY (%s)", [gone])
+            assert comparison.has_known_losses(connection) == expected
