@@ -43,7 +43,7 @@ WITH lacking (id, drive) AS (
      WHERE d.state IN ('gone', 'removed') AND s.layout = 'coded'
        AND EXISTS (SELECT FROM extent WHERE segment_id = s.id))
 SELECT FROM segment s JOIN lacking USING (id) GROUP BY s.id
-HAVING cardinality(s.drives) - count(*) < CASE
+HAVING cardinality(array_remove(s.drives, 0)) - count(*) < CASE
        WHEN s.layout = 'coded' AND starts_with(s.storage_policy, 'ec-')
        THEN split_part(s.storage_policy, '-', 2)::integer ELSE 1 END
 """
