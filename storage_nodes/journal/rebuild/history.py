@@ -136,7 +136,7 @@ class History:
         entries = _once(self._original, after)
         if found := self._continuations:
             entries = continuations.combined(entries, chain(*map(_entries, found)), after)
-        return (entry for entry in entries if not visible.sees(entry.xid))
+        yield from (entry for entry in entries if not visible.sees(entry.xid))
 
 
 def _once(files: Sequence[File], at: Place) -> Iterator[Entry]:

@@ -67,6 +67,20 @@ def test_an_outdated_copy_adds_nothing_and_an_intact_database_is_not_given_up(so
     assert [one.journal() for one in directories] == before
 
 
+def test_a_copied_database_that_is_older_than_the_journal_can_be_rebuilt(source):
+    bucket = source.bucket("")
+    copy_changes()
+    [state] = statements.rows("SELECT number, xid::text, id FROM journal_state")
+    source.do(bucket, "put", "newer", b"abc")
+    copy_changes()
+    directories = drives(source)
+    statements.changed("UPDATE journal_state SET (number, xid, id) = (%s, %s::xid8, %s)", *state)
+    statements.changed("DELETE FROM change WHERE (xid, id) > (%s::xid8, %s)", *state[1:])
+
+    with psycopg.connect(source.url, autocommit=True) as connection:
+        assert last_changes.complete_journal(connection, directories)
+
+
 def test_a_database_that_hangs_gives_a_warning(source, monkeypatch):
     monkeypatch.setattr(last_changes, "TIMEOUT_S", 0.2)
     directories = drives(source)
