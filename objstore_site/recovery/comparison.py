@@ -83,15 +83,18 @@ def database_has_more(connection: Connection, directories: Sequence[Directory]) 
             return True
     absent = {row[0] for row in connection.execute(_ABSENT_DRIVES, {"here": list(drives)})}
     for segment, epoch, holders, layout, name in connection.execute(_NEWEST_SEGMENTS):
+        placed = [(index, drive) for index, drive in enumerate(holders) if drive]
         possible = [
             drive
-            for index, drive in enumerate(holders)
+            for index, drive in placed
             if drive not in drives or _may_exist(drives[drive], ShardName(segment, epoch, index))
         ]
+        if len(possible) == len(placed):
+            continue
         needed = policy(name).needed if layout == "coded" else 1
         if len(possible) < needed:
             return True
-        needs_absent = len(possible) < len(holders) and len(set(possible) - absent) < needed
+        needs_absent = len(set(possible) - absent) < needed
         if needs_absent and _has_earlier_files(directories, ShardName(segment, epoch, 0)):
             return True
     return False

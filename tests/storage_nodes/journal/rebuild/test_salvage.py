@@ -115,6 +115,29 @@ def test_drives_that_lack_the_last_journal_file_are_older(source):
     assert not are_older(source, {n: paths[n] for n in paths if n not in source.holders()})
 
 
+def test_an_empty_slot_of_a_pack_is_not_a_copy(source):
+    pack = SealedPack(source.storage, [5000])
+    ask("UPDATE segment SET drives[3] = 0 RETURNING id")
+    paths = copy_drives(source)
+    files = [next(paths[drive].glob("shards/*/*/*")) for drive in pack.drives[:2]]
+
+    files[0].unlink()
+    assert not are_older(source, paths)
+    files[1].unlink()
+    assert are_older(source, paths)
+
+
+def test_an_empty_slot_does_not_hide_a_known_loss(source):
+    pack = SealedPack(source.storage, [5000], policy="ec-2-2")
+    perform(encode, pack.id)
+    [(drives,)] = ask("UPDATE segment SET drives[4] = 0 RETURNING drives")
+
+    with psycopg.connect(source.url, autocommit=True) as connection:
+        for drive, expected in zip(drives, (False, True), strict=False):
+            connection.execute("UPDATE drive SET state = 'gone' WHERE id = %s", [drive])
+            assert comparison.has_known_losses(connection) == expected
+
+
 def test_a_journal_file_that_a_kill_left_unrecorded_is_not_newer_data(source):
     [before] = ask("SELECT number, xid::text, id FROM journal_state")
     source.bucket("")
