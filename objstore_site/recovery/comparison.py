@@ -22,12 +22,11 @@ _LAST_FILE = """
 SELECT p.last_number, p.drives FROM journal_placement p, journal_state s
  WHERE p.last_number >= s.snapshot ORDER BY p.last_number DESC, p.recorded DESC LIMIT 1
 """
-# Known damage is left out, or a store that has lost data would be recovered at every start.
 _NEWEST_SEGMENTS = f"""
-SELECT id, epoch, drives, layout, storage_policy
+SELECT id, epoch, drives, layout, storage_policy,
+       ARRAY(SELECT index FROM segment_shard WHERE segment_id = s.id)
   FROM (SELECT * FROM segment ORDER BY id DESC LIMIT {_SAMPLED_SEGMENTS}) s
  WHERE state <> 'dead' AND EXISTS (SELECT FROM extent WHERE segment_id = s.id)
-   AND NOT EXISTS (SELECT FROM segment_shard WHERE segment_id = s.id)
 """
 _ABSENT_DRIVES = """
 SELECT id FROM drive WHERE id <> ALL (%(here)s)
@@ -82,15 +81,16 @@ def database_has_more(connection: Connection, directories: Sequence[Directory]) 
         if drives.keys() & set(holders) and max(numbers, default=0) < last:
             return True
     absent = {row[0] for row in connection.execute(_ABSENT_DRIVES, {"here": list(drives)})}
-    for segment, epoch, holders, layout, name in connection.execute(_NEWEST_SEGMENTS):
-        placed = [(index, drive) for index, drive in enumerate(holders) if drive]
-        possible = [
-            drive
-            for index, drive in placed
-            if drive not in drives or _may_exist(drives[drive], ShardName(segment, epoch, index))
-        ]
-        if len(possible) == len(placed):
+    for segment, epoch, holders, layout, name, known in connection.execute(_NEWEST_SEGMENTS):
+        lacking = {
+            index
+            for index, drive in enumerate(holders)
+            if drive in drives and not _may_exist(drives[drive], ShardName(segment, epoch, index))
+        }
+        # Known damage is left out, or a store that has lost data would be recovered at every start.
+        if lacking.issubset(known):
             continue
+        possible = [drive for index, drive in enumerate(holders) if drive and index not in lacking]
         needed = policy(name).needed if layout == "coded" else 1
         if len(possible) < needed:
             return True

@@ -115,16 +115,31 @@ def test_drives_that_lack_the_last_journal_file_are_older(source):
     assert not are_older(source, {n: paths[n] for n in paths if n not in source.holders()})
 
 
-def test_an_empty_slot_of_a_pack_is_not_a_copy(source):
+@pytest.mark.parametrize(
+    ("state", "third", "is_known"),
+    [("open", 0, False), ("sealed", 0, False), ("sealed", 0, True), ("sealed", 3, True)],
+)
+def test_a_pack_without_its_third_copy_does_not_hide_older_drives(source, state, third, is_known):
     pack = SealedPack(source.storage, [5000])
-    ask("UPDATE segment SET drives[3] = 0 RETURNING id")
     paths = copy_drives(source)
-    files = [next(paths[drive].glob("shards/*/*/*")) for drive in pack.drives[:2]]
+    files = [next(paths[drive].glob("shards/*/*/*")) for drive in pack.drives]
+    ask("UPDATE segment SET drives[3] = %s RETURNING id", third)
+    if state == "open":
+        ask("UPDATE segment SET state = 'open', owner = 'a', lease_until = now() RETURNING id")
+    if is_known:
+        ask(
+            "INSERT INTO segment_shard (segment_id, epoch, index, drive_id, state)"
+            " VALUES (%s, 1, 2, nullif(%s, 0), 'missing') RETURNING id",
+            pack.id,
+            third,
+        )
 
-    files[0].unlink()
+    for expected in (False, False, True):
+        files.pop().unlink()
+        assert are_older(source, paths) == expected
+
+    assert reconcile(source, paths) == [pack.id]
     assert not are_older(source, paths)
-    files[1].unlink()
-    assert are_older(source, paths)
 
 
 def test_an_empty_slot_does_not_hide_a_known_loss(source):
