@@ -2,11 +2,10 @@
 #   docker run IMAGE objstore serve gateway
 #   docker run IMAGE server /data
 # `--target slim` leaves out Parquet, Iceberg, SFTP, Kafka, etcd and MinIO's client.
-FROM python:3.12-slim AS build
+FROM python:3.14-slim AS build
 WORKDIR /opt/objstore
-# For the C extension. The official base image has Python's headers; one with Debian's Python needs them installed.
-RUN apt-get update && apt-get install --yes --no-install-recommends gcc libc6-dev \
-    $(test -e /usr/local/bin/python3-config || echo libpython3-dev)
+# For the C extension.
+RUN apt-get update && apt-get install --yes --no-install-recommends gcc libc6-dev
 COPY requirements/base.in requirements/base.txt /src/requirements/
 # The empty file tells error messages that a missing feature needs another image.
 RUN python -m venv .venv && touch .venv/objstore-image \
@@ -29,7 +28,7 @@ RUN .venv/bin/pip install --no-cache-dir --prefer-binary \
     && .venv/bin/python -m objstore_site.local.fetch /opt/objstore/.venv/mc minio-client; fi \
  && bash /src/deploy/image-build/prune.sh && .venv/bin/python /src/deploy/image-build/licenses.py
 
-FROM python:3.12-slim AS runtime
+FROM python:3.14-slim AS runtime
 # Compose files written for MinIO often run curl as their health check. initdb needs nss_wrapper under a uid without an account.
 RUN apt-get update && apt-get install --yes --no-install-recommends curl libnss-wrapper \
  && apt-get clean && rm -rf /var/lib/apt/lists/*

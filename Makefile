@@ -29,11 +29,14 @@ help: ## List these commands
 
 venv: $(STAMP) $(ALIASES) $(NATIVE) ## Create .venv with the dependencies for running and testing
 
+# An environment whose Python is too old or gone is replaced. Its servers stay, because stores run on them.
 $(STAMP): requirements/base.txt requirements/test.txt
 	@python="$$($(FIND_PYTHON))"; \
-	if [ -z "$$python" ]; then echo "objstore needs Python 3.11 or newer with the venv module (Debian: apt install python3-venv)." >&2; exit 1; fi; \
-	if ! [ -x $(PYTHON) ] || ! $(PYTHON) -c '' 2>/dev/null; then \
-		echo "Making $(VENV) with $$($$python --version)"; rm -rf $(VENV); "$$python" -m venv --upgrade-deps $(VENV) || exit 1; fi
+	if [ -z "$$python" ]; then echo "objstore needs Python 3.14 or newer with the venv module: see docs/index.md." >&2; exit 1; fi; \
+	if ! $(PYTHON) -c 'import sys; sys.exit(sys.version_info < (3, 14))' 2>/dev/null; then \
+		echo "Making $(VENV) with $$($$python --version)"; \
+		mkdir -p $(VENV) && find $(VENV)/ -mindepth 1 -maxdepth 1 ! -name 'servers*' -exec rm -rf {} + \
+		&& "$$python" -m venv --upgrade-deps $(VENV) || exit 1; fi
 	@echo "Installing the pinned dependencies into $(VENV)"
 	@$(PYTHON) -m pip install --quiet --disable-pip-version-check --prefer-binary \
 		-r requirements/base.txt -r requirements/test.txt
@@ -48,7 +51,7 @@ $(ALIASES): objstore_aliases.py requirements/objstore_aliases.pth $(STAMP)
 $(NATIVE): $(wildcard $(dir $(NATIVE))*.[ch]) | $(STAMP)
 	@$(CC) -O2 -Wall -Wextra -shared -fPIC -fvisibility=hidden $(filter %.c,$^) -o $@.new \
 		-I"$$($(PYTHON) -c 'import sysconfig; print(sysconfig.get_path("include"))')" && mv $@.new $@ \
-		|| echo "The optional C extension was not built (Debian: apt install gcc python3-dev). Large transfers will be slower." >&2
+		|| echo "The optional C extension was not built (it needs gcc and Python's headers). Large transfers will be slower." >&2
 
 venv-dev: venv $(VENV)/.installed-dev
 
@@ -155,7 +158,7 @@ dist: venv-dev ## Build the wheel, the source archive and SHA256SUMS of this com
 	set -o pipefail; git archive HEAD | tar -x -C build/dist/source
 	SOURCE_DATE_EPOCH=$$(git log -1 --format=%ct) $(VENV)/bin/pyproject-build --quiet --outdir build/dist/files build/dist/source
 	@$(PYTHON) -m zipfile --list build/dist/files/*.whl | grep $(NATIVE) > /dev/null \
-		|| { echo "The wheel lacks the C extension (Debian: apt install gcc python3-dev)." >&2; exit 1; }
+		|| { echo "The wheel lacks the C extension (it needs gcc and Python's headers)." >&2; exit 1; }
 	mv build/dist/files dist && cd dist && sha256sum *.whl *.tar.gz | tee SHA256SUMS
 
 publish: ## Build, try and push both images for amd64 and arm64: make publish REGISTRY=HOST/NAME

@@ -37,5 +37,5 @@ class BuildWithStartFile(build_py):
 setup(
     cmdclass={"build_py": BuildWithStartFile},
     ext_modules=[NATIVE],
-    options={"bdist_wheel": {"py_limited_api": "cp311"}},
+    options={"bdist_wheel": {"py_limited_api": "cp314"}},
 )

@@ -25,14 +25,11 @@ def django_database(database: Database) -> dict[str, Any]:
     """Django's `DATABASES` entry; without a URL, one that no server answers."""
     fixed = replace(database, url=database.url or _NO_SERVER, hosts_file=None)
     parts = conninfo.parameters(fixed, "objstore django", defaults=_ENDS_IDLE)
-    may_move = database.hosts_file is not None or database.failover_wait_s > 0
     entry: dict[str, Any] = {
         name: str(parts.pop(ours)) for ours, name in _DJANGO_NAMES.items() if ours in parts
     }
     return {
-        "ENGINE": "objstore_core.django_helpers.postgresql"
-        if may_move
-        else "django.db.backends.postgresql",
+        "ENGINE": "objstore_core.django_helpers.postgresql",
         **entry,
         "CONN_MAX_AGE": None,
         "CONN_HEALTH_CHECKS": True,

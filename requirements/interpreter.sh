@@ -1,11 +1,11 @@
 #!/usr/bin/env bash
 # Print the interpreter to make .venv with: the fastest there is of those that can run the store, nothing if none can.
 # Builds of one version differ: without profile-guided optimisation, as version managers make them unless told
-# otherwise, one needs half as much time again as a distribution's. Beyond 3.14 some pinned packages would be compiled.
+# otherwise, one needs half as much time again as a distribution's. On 3.15, orjson and PyIceberg may have to be compiled.
 # Timing on a busy machine varies more than that, so it decides only between builds of the same kind.
 probe='
 import os, sys, sysconfig, time
-if sys.version_info < (3, 11): sys.exit(1)
+if sys.version_info < (3, 14): sys.exit(1)
 import ensurepip, venv
 
 class Row:
@@ -24,7 +24,7 @@ rank = 2 if sys.version_info >= (3, 15) else 0 if is_optimized else 1
 print(rank, int(min(lap() for _ in range(9)) * 1e6), os.path.realpath(sys.executable))
 '
 # A version manager stands several times on the PATH, and its stand-ins may not start.
-for name in python3.14 python3.13 python3.12 python3.11 python3 python; do
+for name in python3.14 python3.15 python3 python; do
     type -aP "$name"
 done | awk '!seen[$0]++' | while read -r found; do
     "$found" -c "$probe" 2>/dev/null

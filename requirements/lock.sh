@@ -1,7 +1,7 @@
 #!/usr/bin/env bash
 # Resolve *.in afresh and write the pinned locks: base.txt, test.txt (on top of it), clients.txt and dev.txt (on top
 # of both), and clients-analytics.txt, clients-s3fs.txt, docs.txt and plots.txt, each of which is an environment of its own.
-# Run by `make lock` with the oldest supported Python, so that the pins install on every later one.
+# Run by `make lock` with the Python that .python-version names.
 set -euo pipefail
 cd "$(dirname "$0")"
 python="${1:-python3}"
@@ -16,9 +16,7 @@ for name in base test clients dev; do
     "$pip" freeze --all --exclude pip | sort -f > "$scratch/now"
     {
         echo "# Pinned by \`make lock\` from $name.in: do not edit by hand."
-        comm -13 <(sort "$scratch/have") <(sort "$scratch/now") | sort -f | grep -v '^async-timeout=='
-        # What redis-py needs on the first 3.11 releases only, whichever release locks.
-        if [ "$name" = base ]; then echo 'async-timeout==5.0.1 ; python_full_version < "3.11.3"'; fi
+        comm -13 <(sort "$scratch/have") <(sort "$scratch/now") | sort -f
     } > "$name.txt"
     cp "$scratch/now" "$scratch/have"
 done

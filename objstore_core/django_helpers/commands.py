@@ -46,7 +46,7 @@ Verb = Callable[[Options], Answer]
 
 
 class _PasteableOutput(OutputWrapper):
-    def write(self, msg: str = "", *args: Any, **kwargs: Any) -> None:
+    def write(self, msg: str = "", *args: Any, **kwargs: Any) -> None:  # type: ignore[override]
         super().write(pasteable.text(msg), *args, **kwargs)
 
 

@@ -38,21 +38,21 @@ def test_the_fastest_one_is_taken(tmp_path: Path) -> None:
 
 
 def test_one_with_ready_made_packages_comes_before_a_faster_one(tmp_path: Path) -> None:
-    stand_in(tmp_path / "a", "python3.14", "echo 1 1 /opt/new")
-    stand_in(tmp_path / "a", "python3.11", "echo 0 2 /opt/old")
+    stand_in(tmp_path / "a", "python3.15", "echo 2 1 /opt/new")
+    stand_in(tmp_path / "a", "python3.14", "echo 0 2 /opt/old")
 
     assert chosen(tmp_path / "a") == "/opt/old"
 
 
 @pytest.mark.parametrize("script", ["exit 127", "echo 'not installed' >&2; exit 1"])
 def test_one_that_does_not_start_is_passed_over(tmp_path: Path, script: str) -> None:
-    stand_in(tmp_path / "a", "python3.11", script)
+    stand_in(tmp_path / "a", "python3.14", script)
     (tmp_path / "b").mkdir()
     (tmp_path / "b" / "python3").symlink_to(sys.executable)
 
     found = chosen(tmp_path / "a", tmp_path / "b")
 
-    code = "import ensurepip, sys, venv; assert sys.version_info >= (3, 11)"
+    code = "import ensurepip, sys, venv; assert sys.version_info >= (3, 14)"
     assert subprocess.run([found, "-c", code], check=False).returncode == 0
 
 

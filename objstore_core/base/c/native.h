@@ -1,5 +1,5 @@
 #define PY_SSIZE_T_CLEAN
-#define Py_LIMITED_API 0x030B0000
+#define Py_LIMITED_API 0x030E0000
 #include <Python.h>
 #include <stdint.h>
 #include <string.h>

@@ -18,7 +18,6 @@ from __future__ import annotations
 
 import asyncio
 import contextvars
-import gc
 import os
 import socket
 import sys
@@ -247,15 +246,7 @@ def _sockets_in_use(thread_id: int | None) -> list[socket.socket]:
     The libraries pool their connections and do not say which one a request uses. A blocked
     thread's stack does, and looking at it costs nothing until a deadline has passed.
     """
-    # In early releases of Python 3.11, a garbage collection during this call can deadlock the
-    # whole process (CPython's gh-106883).
-    was_collecting = gc.isenabled()
-    gc.disable()
-    try:
-        frame = sys._current_frames().get(thread_id or 0)
-    finally:
-        if was_collecting:
-            gc.enable()
+    frame = sys._current_frames().get(thread_id or 0)
     if frame is None:
         return []
     variables = dict(frame.f_locals)

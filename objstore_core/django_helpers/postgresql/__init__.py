@@ -1,1 +1,1 @@
-"""Django's PostgreSQL backend for a cluster whose primary can move."""
+"""Django's PostgreSQL backend for a primary that can move, and for PostgreSQL 14."""

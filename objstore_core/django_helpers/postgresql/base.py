@@ -6,7 +6,7 @@ import time
 from typing import Any
 
 import psycopg
-from django.db.backends.postgresql import base
+from django.db.backends.postgresql import base, features
 
 from objstore_core.base.config import config
 from objstore_core.base.db import conninfo
@@ -15,7 +15,15 @@ from objstore_core.base.db.failover import RETRY_EVERY_S, Outage
 _OUTAGE = Outage()
 
 
+class DatabaseFeatures(features.DatabaseFeatures):
+    # Django requires 15, but the stores of earlier releases may run on 14 and must still open.
+    minimum_database_version = (14,)
+    supports_nulls_distinct_unique_constraints = False
+
+
 class DatabaseWrapper(base.DatabaseWrapper):
+    features_class = DatabaseFeatures
+
     def get_new_connection(self, conn_params: dict[str, Any]) -> Any:
         settings = config().database
         while True:

@@ -1,5 +1,5 @@
 # Stand-ins, made of Debian's packages, for the images and the machine that the tests cannot have.
-FROM python:3.12-slim AS packages
+FROM python:3.14-slim AS packages
 RUN apt-get update && apt-get install --yes --no-install-recommends \
     postgresql redis-server pgbackrest systemd dbus && rm -rf /var/lib/apt/lists/*
 
@@ -19,7 +19,7 @@ USER redis
 ENTRYPOINT ["sh", "-c", "exec \"$@\" --protected-mode no", "--"]
 CMD ["redis-server"]
 
-FROM python:3.12-slim AS haproxy
+FROM python:3.14-slim AS haproxy
 RUN apt-get update && apt-get install --yes --no-install-recommends haproxy && rm -rf /var/lib/apt/lists/*
 USER haproxy
 STOPSIGNAL SIGUSR1

@@ -1,7 +1,6 @@
 """Deadlines for whole exchanges, against real libraries and peers that never finish."""
 
 import asyncio
-import gc
 import socket
 import subprocess
 import sys
@@ -184,11 +183,3 @@ except deadline.Expired:
         [sys.executable, "-c", program], cwd=REPOSITORY, capture_output=True, timeout=LONG_S
     )
     assert (done.returncode, done.stdout) == (0, b"expired\n")
-
-
-def test_stacks_are_read_without_garbage_collection(monkeypatch):
-    collecting = []
-    monkeypatch.setattr(sys, "_current_frames", lambda: collecting.append(gc.isenabled()) or {})
-
-    assert deadline._sockets_in_use(1) == []
-    assert (set(collecting), gc.isenabled()) == ({False}, True)
