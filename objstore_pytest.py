@@ -156,7 +156,7 @@ def _answers(address: str, path: str) -> bool:
         with closing(HTTPConnection(address, timeout=10)) as connection:
             connection.request("GET", path)
             return connection.getresponse().status < 500
-    except (OSError, HTTPException):
+    except OSError, HTTPException:
         return False
 
 

@@ -221,7 +221,7 @@ class Connection:
             refused = None
         try:
             status, headers, rest = await self._read_head(opened)
-        except (Fault, OSError):
+        except Fault, OSError:
             if refused is not None:
                 raise refused from None
             raise

@@ -76,7 +76,7 @@ class SimulatedCell:
                         await self.pull(None)
                 body = orjson.dumps(self.state)
                 writer.write(b"HTTP/1.1 200 OK\r\ncontent-length: %d\r\n\r\n%b" % (len(body), body))
-        except (asyncio.IncompleteReadError, OSError, asyncio.CancelledError):
+        except asyncio.IncompleteReadError, OSError, asyncio.CancelledError:
             writer.close()
 
 

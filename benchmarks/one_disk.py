@@ -79,7 +79,7 @@ def idle_writes(data: Path, options: argparse.Namespace) -> None:
 def _put(signer: Signer, number: int, body: bytes) -> bool:
     try:
         asyncio.run(once(signer, "PUT", f"/first/{number}", body=body))
-    except (Fault, OSError):
+    except Fault, OSError:
         return False
     return True
 

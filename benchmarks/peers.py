@@ -88,7 +88,7 @@ class Server:
         request = once(Signer(self.access), "GET", "/", ok=statuses)
         try:
             asyncio.run(asyncio.wait_for(request, 5))
-        except (Fault, OSError):
+        except Fault, OSError:
             return False
         return True
 

@@ -75,7 +75,7 @@ async def _write(signer: Signer) -> bool:
     try:
         await once(signer, "PUT", "/first", ok=(200, 409))
         await once(signer, "PUT", "/first/object", body=b"x" * 1000)
-    except (Fault, OSError):
+    except Fault, OSError:
         return False
     return True
 

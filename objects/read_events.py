@@ -140,7 +140,7 @@ class ReadEvents:
                     self._known_until = monotonic() + REFRESH_EVERY_S
                 for watched, entries in self._by_channel(reads).items():
                     await self._redis.publish(f"{CHANNEL_PREFIX}{watched}", orjson.dumps(entries))
-        except (RedisError, OSError, TimeoutError):
+        except RedisError, OSError, TimeoutError:
             metrics.read_events_dropped.add(by=sum(self._is_watched(one.bucket) for one in reads))
             self._watched, self._known_until = frozenset(), monotonic() + _REDIS_RETRY_S
 

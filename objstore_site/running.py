@@ -65,7 +65,7 @@ def read_servers(home: Path) -> Servers | None:
     """The addresses that the home's runner recorded; None once it has stopped or was killed."""
     try:
         found = json.loads(servers_file(home).read_text())
-    except (FileNotFoundError, ValueError):
+    except FileNotFoundError, ValueError:
         return None
     except OSError as why:
         if why.errno in damaged_files.READ_ERRORS:

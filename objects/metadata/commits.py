@@ -320,7 +320,7 @@ class Commits:
                 (row.body["bucket_id"], row.key, sought, row.body.get("upload_id")),
                 writes=True,
             )
-        except (psycopg.Error, StoreError):
+        except psycopg.Error, StoreError:
             return UnknownOutcome()
         return Outcome(found[0]) if found else UnknownOutcome()
 

@@ -81,7 +81,7 @@ class VersionStream:
     async def next(self) -> Buffer:
         try:
             piece = await self._read()
-        except (NotEnoughShards, TierUnavailable):
+        except NotEnoughShards, TierUnavailable:
             if not await self._relocate():
                 raise
             piece = await self._read()

@@ -101,7 +101,7 @@ def customer_key(client: Client, names: tuple[str, ...] = CUSTOMER) -> bytes | N
 def check_context(encoded: str) -> None:
     try:
         context = len(encoded) <= MAX_CONTEXT_LENGTH and json.loads(_decoded(encoded))
-    except (ValueError, RecursionError):
+    except ValueError, RecursionError:
         context = None
     if not isinstance(context, dict) or not all(isinstance(one, str) for one in context.values()):
         raise _invalid(

@@ -97,7 +97,7 @@ def content_md5(headers: Mapping[str, str]) -> bytes | None:
         return None
     try:
         raw = base64.b64decode(text, validate=True)
-    except (ValueError, binascii.Error):
+    except ValueError, binascii.Error:
         raw = b""
     if len(raw) != 16:
         raise InvalidDigest()

@@ -124,7 +124,7 @@ class PageView(View):
             return [
                 row["name"] for row in self.api.get("buckets", limit=MAX_LISTED_BUCKETS)["results"]
             ]
-        except (AccessDenied, AccountProblem):
+        except AccessDenied, AccountProblem:
             return []
 
     @property

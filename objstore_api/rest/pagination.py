@@ -70,7 +70,7 @@ def paginate(
     if after:
         try:
             rows = rows.filter(**{f"{field}__{'gt' if field == order else 'lt'}": after})
-        except (ValueError, InvalidValue):
+        except ValueError, InvalidValue:
             raise serializers.ValidationError(_INVALID) from None
     found = list(rows.order_by(order)[: limit + 1])
     cursor = encode_cursor(str(getattr(found[-2], field))) if len(found) > limit else None

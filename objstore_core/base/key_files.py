@@ -182,7 +182,7 @@ def exported_fingerprints(node_key_file: Path) -> list[str]:
     """The keys that this host's last `keys export` held."""
     try:
         return [str(one) for one in json.loads(node_key_file.with_name(EXPORT_RECORD).read_text())]
-    except (OSError, ValueError, TypeError):
+    except OSError, ValueError, TypeError:
         return []
 
 

@@ -42,7 +42,7 @@ class LeaseService(NamedTuple):
             found = cls(str(UUID(id_)), bytes.fromhex(secret).hex(), dict(members))
             if not unpacking.eof or not found.members[WITNESS].rpartition(":")[2].isdigit():
                 raise ValueError(token)
-        except (ValueError, TypeError, KeyError, AttributeError, zlib.error):
+        except ValueError, TypeError, KeyError, AttributeError, zlib.error:
             raise InvalidArgument(
                 "This is not a whole token of `objstore namespace set --witness`."
             ) from None

@@ -56,7 +56,7 @@ def create(check: Check, *, is_scheduled: bool = False) -> Entry:
         except BackupUnavailable as error:
             BackupState.change(unavailable=error.message, error="")
             raise
-        except (NotYet, KeyboardInterrupt):
+        except NotYet, KeyboardInterrupt:
             with suppress(DatabaseError):  # it was stopped, which is no reason to wait
                 BackupState.change(attempted=attempted, failures=F("failures") - 1)
             raise

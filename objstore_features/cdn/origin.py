@@ -140,7 +140,7 @@ def _stored_ttl_s(stored: Mapping[str, str], default_s: int) -> int:
         return default_s
     try:
         return int(parsedate_to_datetime(stored["expires"]).timestamp() - clock.timestamp())
-    except (ValueError, OverflowError):
+    except ValueError, OverflowError:
         return 0  # RFC 9111: an invalid date is in the past
 
 

@@ -71,7 +71,7 @@ def of_settings() -> list[Address]:
         try:
             urls = split(file.read_text("utf-8-sig"))
             found += [Address(f"urls_file.{n}", url) for n, url in enumerate(urls, 1)]
-        except (OSError, UnicodeError):
+        except OSError, UnicodeError:
             found.append(Address("urls_file.1", error=f"{file} cannot be read as UTF-8 text."))
     urls = split(settings.heartbeat_url)
     return found + [Address(f"heartbeat_url.{n}", url, True) for n, url in enumerate(urls, 1)]
@@ -82,7 +82,7 @@ def read_copy() -> list[Sealed]:
     try:
         text = (config().home / notices.ADDRESSES_FILE).read_bytes()
         copy = msgspec.json.decode(text, type=_Copy)
-    except (OSError, ValueError, msgspec.DecodeError):
+    except OSError, ValueError, msgspec.DecodeError:
         return []
     return copy.addresses if copy.version == _VERSION else []
 

@@ -65,7 +65,7 @@ async def _named_in(process: asyncio.subprocess.Process, files: Files, keys: set
             async with asyncio.timeout(MANIFEST_TIMEOUT_S):
                 process.stdin.write(b"%d\n%b" % (len(content), content))
                 named |= _keys(files, orjson.loads(await process.stdout.readline()))
-        except (OSError, ValueError):
+        except OSError, ValueError:
             raise InvalidRequest(f"The manifest {key} cannot be read.") from None
         if len(named) > MAX_FILES:
             raise InvalidRequest(f"The manifests name more than {MAX_FILES:,} files.")

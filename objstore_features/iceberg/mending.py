@@ -67,5 +67,5 @@ async def _read(files: Files, location: str, table: Json) -> Json | None:
 def _normalize(stored: Json) -> Json | None:
     try:
         return table_metadata.normalize(stored)
-    except (ValueError, LookupError):
+    except ValueError, LookupError:
         return None

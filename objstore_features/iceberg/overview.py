@@ -41,7 +41,7 @@ async def describe(store: Store, who: Requester, bucket: str, name: Name) -> Jso
     metadata = await warehouse.files(entry).read_metadata(entry.metadata)
     try:
         details = _details(metadata)
-    except (LookupError, TypeError, ValueError, AttributeError, OverflowError):
+    except LookupError, TypeError, ValueError, AttributeError, OverflowError:
         raise InvalidRequest(f"The file {entry.metadata} is not valid Iceberg metadata.") from None
     return _line(name, entry) | details | {"metadata_location": names.uri(bucket, entry.metadata)}
 

@@ -41,7 +41,7 @@ async def first_rows(store: Store, who: Requester, bucket: str, name: Name) -> J
         try:
             async with asyncio.timeout(TIMEOUT_S):
                 return await _serve(process, loaded.warehouse.files(loaded.entry), loaded.metadata)
-        except (OSError, ValueError):
+        except OSError, ValueError:
             raise InvalidRequest("The rows take too much time or memory to read.") from None
         finally:
             with suppress(ProcessLookupError):

@@ -87,7 +87,7 @@ async def save(
         await writing.put(
             store, found, f"{_START}{read.writer}{_END}", Whole(content), draft, audit_detail
         )
-    except (PreconditionFailed, NoSuchKey):
+    except PreconditionFailed, NoSuchKey:
         raise Outdated from None
 
 

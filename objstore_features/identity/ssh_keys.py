@@ -111,7 +111,7 @@ def parse(text: str) -> tuple[str, str]:
             raise ValueError
         data = base64.b64encode(base64.b64decode(data, validate=True)).decode()
         key = serialization.load_ssh_public_key(f"{kind} {data}".encode())
-    except (ValueError, NotImplementedError, UnsupportedAlgorithm):
+    except ValueError, NotImplementedError, UnsupportedAlgorithm:
         raise ValidationError(
             "Give one Ed25519, ECDSA or RSA public key, as in an OpenSSH .pub file and without"
             " options. `ssh-keygen -i` converts other formats.",

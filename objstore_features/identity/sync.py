@@ -186,6 +186,6 @@ class Synchronization:
                     self._departed += account.state == _DEPARTED != seen.state
         except StoreError as error:
             self._problems.append(error.message)
-        except (DataError, IntegrityError):
+        except DataError, IntegrityError:
             log.exception("An account could not be saved")
             self._problems.append(f"The account of {seen.subject} could not be saved.")

@@ -76,7 +76,7 @@ def parse(archive: bytes) -> Export:
         raise InvalidArgument(f"An export can have at most {MAX_IDENTITIES:,} entries.")
     try:
         return from_files(files)
-    except (KeyError, TypeError, ValueError, AttributeError, RecursionError):
+    except KeyError, TypeError, ValueError, AttributeError, RecursionError:
         raise InvalidArgument(f"{_NOT_AN_EXPORT}: an entry is not valid.") from None
 
 
@@ -100,7 +100,7 @@ def _unpack(archive: bytes) -> dict[str, dict[str, Any]]:
                         f"An export can unpack to at most {MAX_UNPACKED_BYTES >> 20} MiB."
                     )
                 files[match[1]] = _typed(json.loads(content) or {}, dict)
-    except (zipfile.BadZipFile, zlib.error, EOFError, RuntimeError, TypeError, ValueError):
+    except zipfile.BadZipFile, zlib.error, EOFError, RuntimeError, TypeError, ValueError:
         raise InvalidArgument(f"{_NOT_AN_EXPORT}, or it is damaged.") from None
     # Without one of them, a user could lose a Deny.
     if missing := [name for name in _FILES[:-1] if name not in files]:

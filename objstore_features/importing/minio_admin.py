@@ -35,7 +35,7 @@ def quota_bytes(client: RemoteClient, bucket: str) -> int | None:
     try:
         given = json.loads(answer)
         return int(given.get("size") or given.get("quota") or 0) or None
-    except (ValueError, TypeError, AttributeError, OverflowError, RecursionError):
+    except ValueError, TypeError, AttributeError, OverflowError, RecursionError:
         raise BadAnswer("The remote's quota is not valid.") from None
 
 

@@ -37,7 +37,7 @@ def translate(text: str, report: Callable[[str], None]) -> str | None:
             for one in effective
         )
         kept = effective if is_plain else [_for_anonymous(one) for one in effective]
-    except (ValueError, KeyError, TypeError, AttributeError, RecursionError):
+    except ValueError, KeyError, TypeError, AttributeError, RecursionError:
         raise MalformedPolicy("The source's policy is not a policy document.") from None
     if _BY_VERSION_ID.search(json.dumps(kept)):
         raise MalformedPolicy("A condition names a version by its id at MinIO.")

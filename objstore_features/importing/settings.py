@@ -83,7 +83,7 @@ def prepare(client: Any, bucket: BucketView, actor: str) -> None:
             control.configure(bucket.id, _with_usable_key(default, bucket), actor=actor)
     except KMSUnavailableException:
         raise  # the import waits, so that the bucket does not go on in plaintext
-    except (StoreError, ClientError):
+    except StoreError, ClientError:
         pass
 
 

@@ -67,7 +67,7 @@ def keys_below(client: RemoteClient, bucket: str, key: str) -> list[str]:
     answer = client.get_path(f"/minio/admin/v3/inspect-data?{query}")
     try:
         paths = zipfile.ZipFile(io.BytesIO(minio_payload.open_inspection(answer))).namelist()
-    except (InvalidArgument, zipfile.BadZipFile, ValueError):
+    except InvalidArgument, zipfile.BadZipFile, ValueError:
         raise BadAnswer("The answer is not a valid archive.") from None
     below = (path.partition(f"/{bucket}/{key}/")[2] for path in paths)
     names = {rest.removesuffix(_METADATA) for rest in below if rest.endswith(_METADATA)}

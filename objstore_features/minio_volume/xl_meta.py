@@ -128,7 +128,7 @@ def _text(raw: msgspec.Raw) -> str:
     """MinIO stores the bytes of a header as they came, so they need not be UTF-8."""
     try:
         return msgspec.msgpack.decode(raw, type=str)
-    except (UnicodeDecodeError, msgspec.DecodeError):
+    except UnicodeDecodeError, msgspec.DecodeError:
         value = io.BytesIO(raw)
         return _take(value, _number(value, _TEXT)).decode(errors="surrogateescape")
 

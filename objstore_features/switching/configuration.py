@@ -45,7 +45,7 @@ class Configuration:
                 ).items()
                 for name, pairs in (named or {}).items()
             }
-        except (ValueError, TypeError, KeyError, AttributeError):
+        except ValueError, TypeError, KeyError, AttributeError:
             raise Complaint(f"MinIO's configuration has an unknown format. {REMEDY}") from None
         for section, _ in self._in_use():
             if section.subsystem in _AUTHORITIES:

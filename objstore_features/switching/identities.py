@@ -45,7 +45,7 @@ def read(volume: Volume, report: Report) -> iam_export.Export:
                     entry = _entry(kind, json.loads(document.content or b""))
                     iam_export.from_files(defaultdict(dict, {kind: {match[1]: entry}}))
                     files[kind][match[1]] = entry
-                except (LookupError, TypeError, ValueError, AttributeError, RecursionError):
+                except LookupError, TypeError, ValueError, AttributeError, RecursionError:
                     failed.append((kind, match[1]))
                     why = document.problem or "Its content is not understood."
                     report.add(IDENTITY, detail=f"{printable(path)} grants nothing. {why}")

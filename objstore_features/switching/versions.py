@@ -73,7 +73,7 @@ def describe(key: Key) -> DescribedKey:
         check_bucket_name(key.bucket)
         key.name.encode()
         check_key(key.name)
-    except (StoreError, UnicodeError):
+    except StoreError, UnicodeError:
         found.unreadable.append(("", "Its bucket or key has a name that is not allowed here."))
         return found
     if key.problem:
@@ -150,7 +150,7 @@ def _lock(version: Version) -> dict[str, Any]:
     if lock.mode and lock.retain_until:
         try:
             until = datetime.fromisoformat(lock.retain_until).astimezone(UTC)
-        except (ValueError, OverflowError):
+        except ValueError, OverflowError:
             return {"lock_hold": True}
         if lock.mode.upper() not in ("GOVERNANCE", "COMPLIANCE"):
             return {"lock_hold": True}

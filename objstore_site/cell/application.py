@@ -213,7 +213,7 @@ class Application:
     async def _answer_probe(self, send: Send) -> None:
         try:
             await self._store.lanes.fetch(MISC, "SELECT 1")
-        except (StoreError, psycopg.Error):
+        except StoreError, psycopg.Error:
             await _refuse(send, 503, "The database is unreachable.")
             return
         await send({"type": "http.response.start", "status": 204, "headers": []})

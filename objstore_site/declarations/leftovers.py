@@ -35,7 +35,7 @@ def _undeclared_fields(resource: Resource) -> list[str]:
     try:
         with transaction.atomic():
             return resource.undeclared()
-    except (Skipped, DataError):
+    except Skipped, DataError:
         return []
     except StoreError as error:
         if error.status == 503:

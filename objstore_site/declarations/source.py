@@ -73,7 +73,7 @@ class Source:
         except yaml.reader.ReaderError as error:
             line = text.count("\n", 0, error.position) + 1
             raise InvalidFile(f"{self.path}:{line}: Remove the control character.") from None
-        except (ValueError, OverflowError):
+        except ValueError, OverflowError:
             raise InvalidFile(f"{self.path}: An escape sequence is not valid.") from None
         except RecursionError:
             raise InvalidFile(f"{self.path}: Nesting is limited to {MAX_DEPTH} levels.") from None

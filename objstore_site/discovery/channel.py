@@ -131,5 +131,5 @@ def _send(writer: asyncio.StreamWriter, line: str) -> None:
 async def _receive(reader: asyncio.StreamReader) -> str:
     try:
         return (await reader.readuntil())[:-1].decode()
-    except (EOFError, asyncio.LimitOverrunError, UnicodeError):
+    except EOFError, asyncio.LimitOverrunError, UnicodeError:
         raise ConnectionError("incomplete or malformed message") from None

@@ -198,7 +198,7 @@ class EmbeddedPostgres:
         try:
             server.send_signal(signal.SIGINT)
             server.wait(timeout_s)
-        except (psutil.TimeoutExpired, subprocess.TimeoutExpired):
+        except psutil.TimeoutExpired, subprocess.TimeoutExpired:
             server.send_signal(signal.SIGQUIT)
             server.wait(timeout_s)
         except psutil.NoSuchProcess:

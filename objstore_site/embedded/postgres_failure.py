@@ -111,7 +111,7 @@ def stale_lock_variables(data: Path) -> dict[str, str]:
         is_server = holder.name().startswith("post") and data.samefile(holder.cwd())
     except psutil.NoSuchProcess:
         is_server = False
-    except (IndexError, ValueError, OSError, psutil.Error):
+    except IndexError, ValueError, OSError, psutil.Error:
         return {}
     return {} if is_server else {"PG_GRANDPARENT_PID": str(pid)}
 

@@ -80,7 +80,7 @@ class EmbeddedRedis:
         try:
             server.send_signal(signal.SIGTERM)
             server.wait(timeout_s)
-        except (psutil.TimeoutExpired, subprocess.TimeoutExpired):
+        except psutil.TimeoutExpired, subprocess.TimeoutExpired:
             server.kill()
             server.wait(timeout_s)
         except psutil.NoSuchProcess:

@@ -69,7 +69,7 @@ def _processes(data: Path) -> tuple[psutil.Process | None, list[psutil.Process]]
         for child in server.children():
             with suppress(psutil.Error):
                 titles[child] = " ".join(child.cmdline())
-    except (OSError, ValueError, IndexError, psutil.Error):
+    except OSError, ValueError, IndexError, psutil.Error:
         return None, []
     replaying = next((one for one, title in titles.items() if _STARTUP.match(title)), None)
     return replaying, [one for one, title in titles.items() if _CHECKPOINTER.match(title)]

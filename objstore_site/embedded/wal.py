@@ -75,7 +75,7 @@ def position(data: Path) -> tuple[int, int]:
         binaries = programs.postgresql(int((data / "PG_VERSION").read_text()))
         # The control file lags behind by up to a checkpoint, so it is only a lower bound.
         return max(_controlled_position(binaries, data), last_record_end(binaries, data))
-    except (OSError, ValueError, RuntimeError, subprocess.TimeoutExpired):
+    except OSError, ValueError, RuntimeError, subprocess.TimeoutExpired:
         return UNKNOWN
 
 

@@ -27,7 +27,7 @@ def read(site: Site, epoch: int) -> Mark | None:
     """None if this epoch's copy is not known to be damaged."""
     try:
         mark = msgspec.json.decode((site.directory / _FILE).read_bytes(), type=Mark)
-    except (OSError, msgspec.DecodeError):
+    except OSError, msgspec.DecodeError:
         return None  # the next check would find the damage again
     return mark if mark.epoch == epoch else None
 

@@ -34,7 +34,7 @@ def epoch(site: Site) -> int | None:
     """None if Patroni has not been given the directory."""
     try:
         return int((site.directory / "epoch").read_text())
-    except (FileNotFoundError, ValueError):
+    except FileNotFoundError, ValueError:
         return None
 
 

@@ -124,7 +124,7 @@ class LocalDatabase:
         try:
             async with asyncio.timeout(_TIMEOUT_S):
                 return await self._read()
-        except (psycopg.Error, TimeoutError):
+        except psycopg.Error, TimeoutError:
             if self._connection is not None:
                 await self._connection.close()
             self._connection, self._synchronous = None, set()

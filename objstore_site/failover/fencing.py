@@ -96,7 +96,7 @@ class Fence:
             return False
         try:
             status = json.loads(await self._patroni.call("GET", "/patroni"))
-        except (aiohttp.ClientError, OSError, TimeoutError, ValueError):
+        except aiohttp.ClientError, OSError, TimeoutError, ValueError:
             return False
         reaches_etcd = abs(clock.timestamp() - status.get("dcs_last_seen", 0)) < _VOUCHED_S
         return reaches_etcd or bool(status.get("failsafe_mode_is_active"))
@@ -106,7 +106,7 @@ class Fence:
         data = self._site.home.database
         try:
             status = (data / "postmaster.pid").read_text().splitlines()[7].strip()
-        except (OSError, IndexError):
+        except OSError, IndexError:
             return False
         is_standby = (data / "standby.signal").exists()
         return status == "ready" and not is_standby and _postmaster(self._site) is not None

@@ -40,7 +40,7 @@ class Patroni:
     async def is_alive(self) -> bool:
         try:
             await self.call("GET", "/liveness")
-        except (aiohttp.ClientError, TimeoutError):
+        except aiohttp.ClientError, TimeoutError:
             return False
         return True
 

@@ -46,7 +46,7 @@ class Attempt:
         """An empty attempt if none is recorded."""
         try:
             return cls(**json.loads((site.directory / _ATTEMPT_FILE).read_bytes()))
-        except (FileNotFoundError, ValueError, TypeError):
+        except FileNotFoundError, ValueError, TypeError:
             return cls()
 
     def write(self, site: Site) -> None:

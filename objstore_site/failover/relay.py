@@ -64,7 +64,7 @@ class RedisRelay:
         except TimeoutError:
             self._late += is_current
             return is_current and self._late <= _LATE_ANSWERS
-        except (OSError, ValueError):
+        except OSError, ValueError:
             return False
         if answers:
             self._late = 0

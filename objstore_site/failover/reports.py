@@ -169,7 +169,7 @@ def read_view(home: Path) -> View | None:
     """None unless this home's agent is running."""
     try:
         view = msgspec.json.decode(view_file(home).read_bytes(), type=View)
-    except (OSError, msgspec.DecodeError):
+    except OSError, msgspec.DecodeError:
         return None
     is_fresh = abs(clock.timestamp() - view.written_at) < _STALE_AFTER_S
     return view if is_fresh and not has_runner_exited(home) else None

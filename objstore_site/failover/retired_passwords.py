@@ -22,7 +22,7 @@ def read(home: Path) -> frozenset[str]:
     """Empty if the file is missing or damaged. The next invitation then renews it."""
     try:
         found = msgspec.json.decode(_file(home).read_bytes(), type=_Record)
-    except (OSError, ValueError, msgspec.DecodeError):
+    except OSError, ValueError, msgspec.DecodeError:
         return frozenset()
     return found.fingerprints if found.version == _VERSION else frozenset()
 

@@ -137,7 +137,7 @@ def read(home: Path) -> Roster | None:
         found = msgspec.json.decode(file.read_bytes(), type=Roster)
         if found.version != _VERSION:
             raise ValueError(f"version {found.version} is not supported")
-    except (FileNotFoundError, NotADirectoryError):
+    except FileNotFoundError, NotADirectoryError:
         return None
     except (OSError, ValueError, msgspec.DecodeError) as error:
         raise ConfigurationError(

@@ -69,7 +69,7 @@ def read(home: Path) -> Rotation | None:
         found = msgspec.json.decode(_file(home).read_bytes(), type=Rotation)
         if found.version != _VERSION:
             raise ValueError(f"version {found.version} is not supported")
-    except (FileNotFoundError, NotADirectoryError):
+    except FileNotFoundError, NotADirectoryError:
         return None
     except (OSError, ValueError, msgspec.DecodeError) as error:
         raise ConfigurationError(

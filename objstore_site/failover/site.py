@@ -145,7 +145,7 @@ class Site:
         """The version of PostgreSQL that created this home's database."""
         try:
             return int((self.home.database / "PG_VERSION").read_text())
-        except (OSError, ValueError):
+        except OSError, ValueError:
             return None
 
     def record_time(self, event: str) -> None:

@@ -73,7 +73,7 @@ def read(directory: Path) -> Location | None:
         stored |= {name: Position(**stored[name]) for name in ("home", "database")}
         stored["drives"] = {path: Position(**one) for path, one in stored["drives"].items()}
         return Location(**stored) if stored["version"] in (1, _VERSION) else None
-    except (OSError, ValueError, KeyError, TypeError, AttributeError):
+    except OSError, ValueError, KeyError, TypeError, AttributeError:
         return None
 
 
@@ -107,7 +107,7 @@ def _field(file: Path, name: str) -> str | None:
     spare = spare_identity.replacement(file.parent) if file.name == IDENTITY else None
     try:
         return str(json.loads(spare or file.read_bytes())[name])
-    except (OSError, ValueError, KeyError, TypeError):
+    except OSError, ValueError, KeyError, TypeError:
         return None
 
 

@@ -108,7 +108,7 @@ def read(home: Path) -> Membership | None:
         found = Membership(**json.loads(file.read_bytes()))
         if found.version not in (_VERSION, HA_VERSION):
             raise ValueError(f"version {found.version} is not supported")
-    except (FileNotFoundError, NotADirectoryError):
+    except FileNotFoundError, NotADirectoryError:
         return None
     except (OSError, ValueError, TypeError) as error:
         raise ConfigurationError(f"{file} cannot be read: {error}.") from None

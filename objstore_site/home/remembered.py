@@ -71,7 +71,7 @@ def read(home: Path) -> Remembered:
         found = Remembered(**json.loads(file.read_bytes()))
         if found.version != _VERSION:
             raise ValueError(f"version {found.version} is not supported")
-    except (FileNotFoundError, NotADirectoryError):
+    except FileNotFoundError, NotADirectoryError:
         return Remembered()
     except (OSError, ValueError, TypeError) as error:
         raise ConfigurationError(

@@ -217,7 +217,7 @@ def _fetch(secret: bytes, node: str) -> bytes:
             )
     except urllib3.exceptions.HTTPError as error:
         raise ConfigurationError(f"Cannot reach {node}; check the firewall. {error}") from None
-    except (InvalidTag, ValueError):
+    except InvalidTag, ValueError:
         raise ConfigurationError(f"{node} is not the host that issued the token.") from None
 
 

@@ -26,7 +26,7 @@ def from_database(name: str, text: str) -> dict[str, bool]:
             return {}
         keys = key_files.parse(KINDS[name], text)
         return _of_master_key(keys) if KINDS[name] is Kind.MASTER else _of_node_key(keys)
-    except (DatabaseError, ConfigurationError):
+    except DatabaseError, ConfigurationError:
         return {}
 
 

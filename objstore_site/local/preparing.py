@@ -42,7 +42,7 @@ class Preparation:
         while self._channel.poll(timeout_s):
             try:
                 message: Facts | Failure | Progress | str = self._channel.recv()
-            except (EOFError, OSError):
+            except EOFError, OSError:
                 self._child.finish(within_s=_EXIT_WITHIN_S)
                 return Failure(ExitCode.FAILED, self._child.last_words())
             if isinstance(message, Progress):

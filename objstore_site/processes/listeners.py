@@ -56,7 +56,7 @@ def read(config: Config, role: str) -> Listener | None:
     """What the role noted at its last start. Releases before 0.3.0 noted nothing."""
     try:
         return Listener(**json.loads(damaged_files.read_text(_file(config, role)) or ""))
-    except (TypeError, ValueError):
+    except TypeError, ValueError:
         return None
 
 

@@ -68,6 +68,6 @@ def _holder(port: int) -> str | None:
         for one in psutil.net_connections("tcp"):
             if one.status == psutil.CONN_LISTEN and one.laddr.port == port and one.pid:
                 return f"{psutil.Process(one.pid).name()} (process {one.pid}) is listening on it"
-    except (psutil.Error, OSError):
+    except psutil.Error, OSError:
         pass
     return None

@@ -219,7 +219,7 @@ def stop(server: EmbeddedPostgres) -> None:
         return
     try:
         server.stop(timeout_s=TIMEOUT_S)
-    except (subprocess.TimeoutExpired, psutil.TimeoutExpired):
+    except subprocess.TimeoutExpired, psutil.TimeoutExpired:
         with suppress(psutil.NoSuchProcess):
             for child in psutil.Process(process.pid).children():
                 child.kill()

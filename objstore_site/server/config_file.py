@@ -21,7 +21,7 @@ def read(path: str) -> dict[str, Any] | None:
     try:
         with open(path, "rb") as file:
             document = yaml.load(file.read(MAX_SIZE_BYTES), Loader=yaml.BaseLoader)
-    except (OSError, yaml.YAMLError, RecursionError):
+    except OSError, yaml.YAMLError, RecursionError:
         return None
     is_minios = isinstance(document, dict) and document.get("version") in ("v1", "v2")
     return document if is_minios else None

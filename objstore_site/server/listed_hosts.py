@@ -63,7 +63,7 @@ def _split(text: str) -> tuple[str, str, int | None, Path]:
         directory = Path(os.path.normpath(f"/{path.lstrip('/')}"))
         if url.scheme in ("http", "https") and is_plain and directory.name and port != 0:
             return url.scheme, host, port, directory
-    except (ValueError, ConfigurationError):
+    except ValueError, ConfigurationError:
         pass
     raise Complaint(
         f"{text.rpartition('@')[2][:200]!r} is not a URL such as http://host1:9000/data. A host's"

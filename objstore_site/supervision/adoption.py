@@ -66,7 +66,7 @@ def adopt(intermediate: Process, channel: socket.socket) -> Adopted | None:
         intermediate.wait(_HANDOVER_S)
         adopted.poll()  # raises unless it is our child now
         channel.send(b"%d" % os.getpid())
-    except (OSError, ValueError, subprocess.TimeoutExpired):
+    except OSError, ValueError, subprocess.TimeoutExpired:
         return None
     finally:
         _set_subreaper(False)

@@ -196,7 +196,7 @@ def _plainly(line: str) -> str:
     try:
         found = json.loads(line)
         said, *error = [found["msg"], *str(found.get("error", "")).strip().splitlines()[-1:]]
-    except (ValueError, KeyError, TypeError):
+    except ValueError, KeyError, TypeError:
         return _CLASS.sub("", line)
     return ": ".join([str(said), *(_CLASS.sub("", one) for one in error)])
 

@@ -109,7 +109,7 @@ class Forked:
             self._news.settimeout(within_s)
             try:
                 told = self._news.recv(_MOST_BYTES)
-            except (BlockingIOError, TimeoutError):
+            except BlockingIOError, TimeoutError:
                 return None
             # Nothing: the fork server died, and its children with it.
             self.returncode = int(told) if told else -signal.SIGTERM

@@ -21,7 +21,7 @@ def marked(home: Path) -> list[psutil.Process]:
             is_marked = process.environ().get(MARK) == str(home)
             if is_marked and _lives(process) and _shares(process, home):
                 found.append(process)
-        except (psutil.Error, OSError):
+        except psutil.Error, OSError:
             continue
     return found
 

@@ -17,7 +17,7 @@ def named_process(file: Path) -> psutil.Process | None:
     try:
         process = psutil.Process(int(file.read_bytes().split()[0]))
         return None if process.status() == psutil.STATUS_ZOMBIE else process
-    except (OSError, ValueError, IndexError, psutil.Error):
+    except OSError, ValueError, IndexError, psutil.Error:
         return None
 
 
@@ -33,7 +33,7 @@ def runs_in(process: psutil.Process, program: str, directory: Path) -> bool | No
         return program in process.name() and has_working_directory(process, directory)
     except PermissionError:
         return None
-    except (OSError, psutil.Error):
+    except OSError, psutil.Error:
         return False
 
 
@@ -57,6 +57,6 @@ def has_working_directory(process: psutil.Process, directory: Path) -> bool | No
             ),
             timeout=5,
         )
-    except (OSError, subprocess.SubprocessError):
+    except OSError, subprocess.SubprocessError:
         return None
     return found == b"%d %d\n" % (expected.st_dev, expected.st_ino)

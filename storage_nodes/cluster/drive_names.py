@@ -52,5 +52,5 @@ def identity_at(path: Path) -> UUID | None:
     try:
         root = OwnedFd(os.open(path, os.O_RDONLY | os.O_DIRECTORY))
         return read_identity(root.fd, load(config().nodes.key_file).cluster).drive
-    except (OSError, DriveRefused):
+    except OSError, DriveRefused:
         return None

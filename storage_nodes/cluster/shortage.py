@@ -79,7 +79,7 @@ class Shortage:
         """Call `write`. If it finds no room, repeat it for `WAIT_S` while space is reclaimed."""
         try:
             return await write()
-        except (NotEnoughDrives, QuorumNotMet):
+        except NotEnoughDrives, QuorumNotMet:
             if not (self._avoided.full() or self.is_full(policy_name, copies)):
                 raise
         deadline = clock.monotonic() + WAIT_S
@@ -91,7 +91,7 @@ class Shortage:
                 continue
             try:
                 return await write()
-            except (NotEnoughDrives, QuorumNotMet):
+            except NotEnoughDrives, QuorumNotMet:
                 if is_last:
                     raise
 

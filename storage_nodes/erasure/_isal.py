@@ -111,7 +111,7 @@ def _library() -> ctypes.CDLL:
     for path in sorted(beside.glob("pyeclib.libs/libisal*")):
         try:
             return _declared(ctypes.CDLL(str(path)))
-        except (OSError, AttributeError):
+        except OSError, AttributeError:
             continue
     raise Unavailable
 

@@ -234,7 +234,7 @@ async def copy(
     for source in sorted(readable, key=lambda drive: (stores[drive].is_silent, drive)):
         try:
             await _copy(stores[source], stores[target], name, replace)
-        except (ShardCorrupt, ShardMissing, BadFormat):
+        except ShardCorrupt, ShardMissing, BadFormat:
             bad.add(source)
         except TROUBLE as why:
             _say_without(target, name, str(why))

@@ -65,7 +65,7 @@ async def entries_of(store: ShardStore, name: JournalName) -> list[Entry] | None
             decoder.finish()
         finally:
             await reader.close()
-    except (BadFormat, ShardCorrupt, ShardMissing):
+    except BadFormat, ShardCorrupt, ShardMissing:
         return None
     return found
 

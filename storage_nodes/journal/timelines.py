@@ -54,7 +54,7 @@ def is_lossless_since(origin: str, query: Query) -> bool:
             for parent, child in pairwise([*ends, int(own)])
             if parent >= int(since)
         )
-    except (ValueError, struct.error):
+    except ValueError, struct.error:
         return False
 
 

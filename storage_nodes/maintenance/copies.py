@@ -105,7 +105,7 @@ async def _open(
             readers[index] = await stores[drive].open(name)
             if not await _is_of(readers[index], name):
                 space.doubtful.add(index)
-        except (StoreError, OSError):
+        except StoreError, OSError:
             space.unreadable.add(index)
     for index in space.unreadable & readers.keys():
         await readers.pop(index).close()
@@ -122,7 +122,7 @@ async def _is_of(reader: ShardReader, name: ShardName) -> bool:
     """Does the file say that it is the copy of that name?"""
     try:
         header = parse_header(await reader.read(0, HEADER_SIZE))
-    except (BadFormat, ShardCorrupt):
+    except BadFormat, ShardCorrupt:
         return False
     return header.name == name and header.layout == "replicated"
 
@@ -139,7 +139,7 @@ async def _fill(space: Space, readers: dict[int, ShardReader]) -> int:
                 if len(piece) < want:
                     break
             return index
-        except (StoreError, OSError):
+        except StoreError, OSError:
             space.unreadable.add(index)
     raise NotEnoughShards("No copy of the segment can be read.")
 
@@ -160,7 +160,7 @@ async def _mend(
             continue
         try:
             piece = await _read_range(reader, HEADER_SIZE + position, size)
-        except (StoreError, OSError):
+        except StoreError, OSError:
             space.unreadable.add(index)
             continue
         if len(piece) == size:

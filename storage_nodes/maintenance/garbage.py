@@ -43,7 +43,7 @@ async def trash(
             await stores[drive].trash(
                 ShardName(row.segment, row.epoch, index), is_replaced=is_replaced
             )
-        except (StoreError, OSError, KeyError):
+        except StoreError, OSError, KeyError:
             return False
         return True
 
@@ -71,7 +71,7 @@ async def is_replaced(
 
     try:
         return not any([await has_more(*one) for one in enumerate(row.drives) if one[1]])
-    except (StoreError, OSError, KeyError):
+    except StoreError, OSError, KeyError:
         return False
 
 
@@ -81,7 +81,7 @@ async def present(row: SegmentRow, stores: Mapping[int, ShardStore]) -> set[int]
     async def is_there(index: int, drive: int) -> bool:
         try:
             stat = await stores[drive].stat(ShardName(row.id, row.epoch, index))
-        except (StoreError, OSError, KeyError):
+        except StoreError, OSError, KeyError:
             return False
         return stat is not None and not stat.trashed
 

@@ -67,15 +67,15 @@ class Sources:
             except ShardMissing:
                 self.bad[index] = "missing"
                 continue
-            except (StoreError, OSError):
+            except StoreError, OSError:
                 continue
             self._readers[index] = reader
             try:
                 self._footers[index] = await read_frame(self._coded, index, reader)
-            except (ShardCorrupt, BadFormat):
+            except ShardCorrupt, BadFormat:
                 self.bad[index] = "corrupt"
                 await self._drop(index)
-            except (StoreError, OSError):
+            except StoreError, OSError:
                 await self._drop(index)
 
     async def ranges(self, start: int, stop: int) -> AsyncIterator[tuple[int, dict[int, bytes]]]:
@@ -104,7 +104,7 @@ class Sources:
             except ShardCorrupt:
                 self._doubt(index)
                 continue
-            except (StoreError, OSError):
+            except StoreError, OSError:
                 await self._drop(index)
                 continue
             sums = self._footers[index].checksums
@@ -224,7 +224,7 @@ async def is_whole(coded: CodedLayout, index: int, store: ShardStore) -> bool:
     """Does the shard's every block verify on that drive?"""
     try:
         reader = await store.open(coded.name(index))
-    except (StoreError, OSError):
+    except StoreError, OSError:
         return False
     try:
         footer = await read_frame(coded, index, reader)
@@ -239,7 +239,7 @@ async def is_whole(coded: CodedLayout, index: int, store: ShardStore) -> bool:
                 return False
             digest.update(piece)
         return digest.digest() == footer.digest
-    except (ShardCorrupt, BadFormat):
+    except ShardCorrupt, BadFormat:
         return False
     finally:
         await reader.close()

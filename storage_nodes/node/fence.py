@@ -107,7 +107,7 @@ class Fence:
                 stored = json.loads(os.read(fd.fd, 4096))
                 reasons.append(f"{stored['errno']} at {stored['what']}")
                 self._is_harmless &= stored.get("harmless") is True
-            except (ValueError, KeyError, TypeError, OSError):
+            except ValueError, KeyError, TypeError, OSError:
                 reasons.append("an unreadable fence file")
                 self._is_harmless = False
         return next(iter(reasons), "")

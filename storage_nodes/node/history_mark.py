@@ -60,7 +60,7 @@ def read(root: int) -> Mark | None:
             return mark
     except FileNotFoundError:
         return None
-    except (OSError, msgspec.DecodeError):
+    except OSError, msgspec.DecodeError:
         pass
     return Mark(history=uuid5(NAMESPACE_OID, content.hex()), position=0)
 

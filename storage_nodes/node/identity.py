@@ -83,7 +83,7 @@ def read_identity(root: int, cluster: UUID) -> Identity:
         raise DriveRefused("There is no identity file: unmounted, or never formatted.") from None
     except OSError as error:
         raise DriveRefused(f"The identity file cannot be read: {error.strerror}.") from None
-    except (ValueError, KeyError, TypeError):
+    except ValueError, KeyError, TypeError:
         raise DriveRefused("The identity file is damaged.") from None
     if identity.cluster != cluster:
         raise DriveRefused(f"The drive belongs to another cluster, {identity.cluster}.")

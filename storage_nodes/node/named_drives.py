@@ -20,7 +20,7 @@ def read(home: Path) -> list[Path]:
         if stored["version"] != _VERSION:
             raise ValueError(f"version {stored['version']} is not supported")
         return [Path(path) for path in stored["drives"]]
-    except (FileNotFoundError, NotADirectoryError):
+    except FileNotFoundError, NotADirectoryError:
         return []
     except (OSError, ValueError, KeyError, TypeError) as error:
         raise ConfigurationError(

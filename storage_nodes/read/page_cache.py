@@ -58,7 +58,7 @@ def read(located: Located, shards: Sequence[OpenShard], start: int, stop: int) -
         if located.record_size is None:
             return _cells(located, shards, start, stop)
         return _record(located, located.record_size, shards[0].reader, start, stop)
-    except (StoreError, OSError):
+    except StoreError, OSError:
         return None
 
 

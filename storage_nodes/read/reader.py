@@ -104,7 +104,7 @@ class Reader:
         """The same without waiting; None where that is not possible or not certain."""
         try:
             return self._found_now(located, start, stop)
-        except (StoreError, OSError):
+        except StoreError, OSError:
             return None
 
     def _found_now(self, located: Located, start: int, stop: int) -> bytes | None:
@@ -154,7 +154,7 @@ class Reader:
         """From the page cache or healthy drives of other hosts; None if they do not suffice."""
         try:
             return await self._compressed.read(located, start, stop, partial(self._stored, located))
-        except (StoreError, OSError):
+        except StoreError, OSError:
             return None
 
     async def _stored(self, located: Located, first: int, last: int) -> Buffer:

@@ -71,7 +71,7 @@ class RemoteReads:
             if located.record_size is None:
                 return await self._stripes(located, located.offset + start, located.offset + stop)
             return await self._record(located, located.record_size, start, stop)
-        except (_Unavailable, StoreError, OSError):
+        except _Unavailable, StoreError, OSError:
             return None
 
     async def stored(self, located: Located, first: int, last: int) -> memoryview | None:
@@ -81,7 +81,7 @@ class RemoteReads:
                 return await self._stripes(located, first, last)
             content = memoryview(unfilled(last - first))
             await self._fill(self._locate(located, first, content), len(content))
-        except (_Unavailable, StoreError, OSError):
+        except _Unavailable, StoreError, OSError:
             return None
         return content
 

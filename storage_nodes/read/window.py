@@ -164,7 +164,7 @@ class Window:
             if not is_prefix:
                 self._report(index, "missing")
             raise
-        except (StoreError, OSError):
+        except StoreError, OSError:
             self._shards.forget(name)
             self._pass_over(index)
             await self._confirm()
@@ -254,7 +254,7 @@ class Window:
             await self._confirm()
             self._report(index, "missing")
             raise
-        except (StoreError, OSError):
+        except StoreError, OSError:
             self._shards.forget(name)
             self._pass_over(index)
             await self._confirm()

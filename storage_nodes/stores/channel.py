@@ -115,7 +115,7 @@ class Channel:
                 pass
         except BlockingIOError:
             pass
-        except (OSError, ValueError, KeyError):
+        except OSError, ValueError, KeyError:
             self.close()
 
     def _receive_once(self) -> bool:

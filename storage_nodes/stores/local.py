@@ -89,7 +89,7 @@ class LocalShardStore:
             traits, fd = await link.ask(
                 "create", name, arguments, timeout_s=self.timeout_s, payload=bytes(header)
             )
-        except (NodeUnreachable, asyncio.CancelledError):
+        except NodeUnreachable, asyncio.CancelledError:
             # It may come into being after all; requests of one connection keep their order.
             link.tell("abandon", name, {"file": handle})
             raise

@@ -42,7 +42,7 @@ def activity(disk: str) -> Activity:
     try:
         stat = list(map(int, (SYSFS / "block" / name / "stat").read_text().split()))
         return Activity(stat[0] + stat[4], (stat[2] + stat[6]) * 512, stat[9] / 1000)
-    except (OSError, ValueError, IndexError):
+    except OSError, ValueError, IndexError:
         return Activity()
 
 

@@ -121,5 +121,5 @@ async def _give_up(file: ShardFile, busy: "asyncio.Task[None] | None") -> None:
             busy.exception()
     try:
         await file.abandon()
-    except (StoreError, OSError):
+    except StoreError, OSError:
         return  # an unpublished file vanishes with its writer

@@ -132,6 +132,6 @@ class PackCopy:
     async def _close_file(self) -> None:
         try:
             await self.file.close()
-        except (StoreError, OSError):
+        except StoreError, OSError:
             # The bytes that count are durable already; the node reclaims the descriptor itself.
             return

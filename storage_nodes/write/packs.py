@@ -135,7 +135,7 @@ class Packs:
                 if answer.done() and not answer.cancelled() and answer.exception() is None:
                     answer.result().settle()
                 raise
-            except (SegmentClosed, QuorumNotMet):
+            except SegmentClosed, QuorumNotMet:
                 pack.close("copies")  # too few for this append: the next may have more
                 if attempt == ATTEMPTS:
                     raise

@@ -117,7 +117,7 @@ def lose_the_last_commit(cluster, *, is_recorded=False, body=b"acknowledged", sp
 def read(cluster, host, key):
     try:
         return cluster.client(host).get_object(Bucket="photos", Key=key)["Body"].read()
-    except (BotoCoreError, ClientError):
+    except BotoCoreError, ClientError:
         return None
 
 

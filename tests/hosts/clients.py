@@ -49,7 +49,7 @@ class Endpoint:
                 connection.request(method, url.partition(self.place)[2], body, headers or {})
                 response = connection.getresponse()
                 return response.status, response.read()
-            except (OSError, HTTPException):
+            except OSError, HTTPException:
                 return NO_ANSWER, b""
 
 

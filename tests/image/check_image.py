@@ -170,7 +170,7 @@ def test_uploads_that_fill_the_volume_leave_room_for_the_database(volume):
     def is_stored(key):
         try:
             return bool(s3().put_object(Bucket="files", Key=key, Body=bytes(16 << 20)))
-        except (ClientError, BotoCoreError):
+        except ClientError, BotoCoreError:
             return False
 
     with server(volume, variables=WITH_BUCKET) as container:

@@ -114,7 +114,7 @@ class Life:
         assert status or is_redundant, f"the check has missed the damage: {output}"
         try:
             self.model.s3.get_object(Bucket=VICTIM[0], Key=VICTIM[1])["Body"].read()
-        except (BotoCoreError, ClientError):
+        except BotoCoreError, ClientError:
             if is_redundant:
                 raise
             assert VICTIM[1] in self.host.paste(self._advice("data-lost", "minio-damaged"))

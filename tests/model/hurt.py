@@ -149,7 +149,7 @@ def sql(store: LocalStore, statement: str, *parameters: object) -> list[tuple[An
         with psycopg.connect(store.database_url, autocommit=True) as connection:
             cursor = connection.execute(statement, parameters)
             return cursor.fetchall() if cursor.description else []
-    except (psycopg.OperationalError, FileNotFoundError):
+    except psycopg.OperationalError, FileNotFoundError:
         return None
 
 

@@ -11,7 +11,7 @@ def evaluate(report: Path) -> tuple[str, str]:
     """Return the part's status and a description."""
     try:
         root = ElementTree.parse(report).getroot()
-    except (OSError, ElementTree.ParseError):
+    except OSError, ElementTree.ParseError:
         return "failed", "pytest wrote no readable report"
     if failures := root.findall(".//failure") + root.findall(".//error"):
         return "failed", f"{len(failures)} failed"

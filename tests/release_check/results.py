@@ -21,7 +21,7 @@ def load(directory: Path, name: str) -> Result:
     """Return the saved result. A part whose file is missing or incomplete has not run."""
     try:
         return Result(**json.loads((directory / f"{name}.json").read_text()))
-    except (FileNotFoundError, ValueError):
+    except FileNotFoundError, ValueError:
         return Result()
 
 

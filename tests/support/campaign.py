@@ -205,7 +205,7 @@ class Campaign:
         """One statement on the store's database; nothing when it is away just now."""
         try:
             return self.store.sql(statement, *parameters) or []
-        except (psycopg.OperationalError, FileNotFoundError):
+        except psycopg.OperationalError, FileNotFoundError:
             return []
 
     async def _judge(self, attempts: int, forgotten_since: int) -> Judgement:

@@ -66,7 +66,7 @@ async def _read(
                 try:
                     async with asyncio.timeout(ANSWER_WITHIN_S):
                         answer = await connection.ask(signer.head("GET", f"/{key}", query=query))
-                except (Fault, OSError, TimeoutError, ValueError):
+                except Fault, OSError, TimeoutError, ValueError:
                     answer = None
                 value = value_of(answer)
                 if value != UNREADABLE:

@@ -144,7 +144,7 @@ class Clients:
                 return await connection.ask(head, [body] if body else [])
         except ConnectionRefusedError:
             return Answer(1, {}, b"")
-        except (Fault, OSError, TimeoutError, ValueError):
+        except Fault, OSError, TimeoutError, ValueError:
             return Answer(0, {}, b"")
 
     async def _make_bucket(self) -> None:

@@ -248,7 +248,7 @@ class Load:
         try:
             async with asyncio.timeout(ANSWER_WITHIN_S):
                 return await connection.ask(head, [body] if body else [])
-        except (Fault, OSError, TimeoutError, ValueError):
+        except Fault, OSError, TimeoutError, ValueError:
             return None
 
     def _finish(self, kind: str, answer: Answer | None) -> Outcome:

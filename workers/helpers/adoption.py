@@ -123,7 +123,7 @@ def _adopt(row: SegmentRow, index: int, drive: int, here: Storage) -> bool:
         if run(is_whole(layout_of(row, here), index, store)):
             grace_s = config().jobs.grace_s
             return layouts.swap_shard(row, index, old=row.drives[index], new=drive, grace_s=grace_s)
-    except (StoreError, OSError):
+    except StoreError, OSError:
         return False  # the intent runs out, and the file goes
     retired.disown(row, index, drive)
     return False

@@ -177,7 +177,7 @@ def _ping_redis() -> None:
     try:
         with RedisAddress.parse(url).client(timeout_s=_REDIS_TIMEOUT_S) as client:
             client.ping()
-    except (RedisError, OSError):
+    except RedisError, OSError:
         metrics.redis_up.set(0)
     else:
         metrics.redis_up.set(1)

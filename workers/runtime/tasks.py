@@ -65,7 +65,7 @@ def _job_of(message: bytes) -> UUID | None:
     """None for what is no message of ours: Celery's worker will throw it away."""
     try:
         return UUID(json.loads(b64decode(json.loads(message)["body"]))[0][0])
-    except (ValueError, LookupError, TypeError, AttributeError):
+    except ValueError, LookupError, TypeError, AttributeError:
         return None
 
 

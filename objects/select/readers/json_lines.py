@@ -46,7 +46,7 @@ def _decode(line: str, start: int, number: int) -> tuple[Any, int]:
             f"Invalid JSON on line {number}, column {error.colno}: {error.msg}."
             " Values that span lines need the JSON type DOCUMENT."
         ) from None
-    except (ValueError, ArithmeticError):
+    except ValueError, ArithmeticError:
         raise errors.JSONParsingError(f"Line {number} has a number that is not valid.") from None
     may_be_deep = line.count("[", start, stop) + line.count("{", start, stop) > MAX_DEPTH
     if may_be_deep and _is_too_deep(value):

@@ -77,7 +77,7 @@ def _values(name: str, batch: Any) -> list[Any]:
         stored, convert = _mapping(column.type)
         values: list[Any] = (column if stored == column.type else column.cast(stored)).to_pylist()
         return values if convert is _unchanged else list(map(_nullable(convert), values))
-    except (TypeError, UnicodeDecodeError, OverflowError, pa.ArrowNotImplementedError):
+    except TypeError, UnicodeDecodeError, OverflowError, pa.ArrowNotImplementedError:
         # After `SELECT *`, the user may have no other way to learn the names.
         others = ", ".join(shown(one) for one in batch.schema.names if one != name)
         hint = f" The other columns are {shorten(others, 1000)}." if others else ""

@@ -76,7 +76,7 @@ def _decompressed(chunks: Iterator[bytes], compression: str) -> Iterator[bytes]:
                 member = _Gzip() if compression == "GZIP" else bz2.BZ2Decompressor()
             try:
                 chunk, data = member.decompress(data, CHUNK_BYTES), b""
-            except (OSError, zlib.error):
+            except OSError, zlib.error:
                 raise errors.InvalidCompressionFormat(
                     f"The object is not {compression} data, or it is damaged."
                 ) from None

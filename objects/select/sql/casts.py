@@ -66,7 +66,7 @@ def to_float(value: Any) -> Any:
         try:
             if math.isfinite(number := float(value)):
                 return number
-        except (ValueError, TypeError, OverflowError):
+        except ValueError, TypeError, OverflowError:
             pass
     raise _failed(value, "FLOAT")
 

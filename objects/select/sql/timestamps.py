@@ -98,7 +98,7 @@ def add(part: str, quantity: int, timestamp: Timestamp) -> Timestamp:
             moment += timedelta(seconds=quantity * _SECONDS[part])
         else:
             moment = _add_months(moment, quantity * 12 if part == "year" else quantity)
-    except (OverflowError, ValueError):
+    except OverflowError, ValueError:
         raise errors.EvaluatorInvalidArguments(
             "The result of DATE_ADD is outside the years 1 to 9999."
         ) from None

@@ -105,7 +105,7 @@ async def create(
             parent = await _parent(store, who, tenant, container)
             try:
                 await store.control(_create, who, found, container, changes, parent)
-            except (BucketAlreadyExists, BucketAlreadyOwnedByYou, NoSuchBucket):
+            except BucketAlreadyExists, BucketAlreadyOwnedByYou, NoSuchBucket:
                 continue  # another request has taken the bucket's name or the container's
             return name, True
     raise OperationAborted()

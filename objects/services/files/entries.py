@@ -55,7 +55,7 @@ async def stat(store: Store, who: Requester, bucket: str, key: str) -> Entry:
     """What is stored under the name, or else the requester's own unfinished file."""
     try:
         return await stored(store, who, bucket, key)
-    except (NoSuchKey, AccessDenied):
+    except NoSuchKey, AccessDenied:
         if key and (partial := await partials.find(store, who, bucket, key)):
             return Entry(size=partial.size)
         raise
@@ -87,7 +87,7 @@ async def _describe(store: Store, who: Requester, bucket: str, key: str) -> Entr
             if folder := await _folder(store, who, bucket, key):
                 return folder
         raise
-    except (AccessDenied, InvalidRequest):  # the latter for SSE-C; a listing may still show it
+    except AccessDenied, InvalidRequest:  # the latter for SSE-C; a listing may still show it
         if folder := await _folder(store, who, bucket, key):
             return folder
     page = await listing.list_objects(store, who, bucket, prefix=key, delimiter="/", limit=1)

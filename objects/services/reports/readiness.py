@@ -99,7 +99,7 @@ class Readiness:
                 needed = default.copies_fast
         except ConfigurationError:
             return NotReady(ReadinessCode.MASTER_KEY, "the master key is missing or wrong")
-        except (StoreError, psycopg.Error, TimeoutError):
+        except StoreError, psycopg.Error, TimeoutError:
             return NotReady(ReadinessCode.DATABASE_UNREACHABLE, "the database is unreachable")
         if drives < needed:
             text = f"{counted(drives, 'drive')} active, {needed} needed"
@@ -121,7 +121,7 @@ class Readiness:
         try:
             async with asyncio.timeout(self._answer_within_s):
                 await self._redis.ping()
-        except (RedisError, OSError, TimeoutError):
+        except RedisError, OSError, TimeoutError:
             self.warning = "Redis is unreachable"
         else:
             self.warning = ""

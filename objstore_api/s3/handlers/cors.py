@@ -49,7 +49,7 @@ async def response_headers(call: Call, store: Store, status: int) -> list[Header
     try:
         async with asyncio.timeout(_LOOKUP_TIMEOUT_S):
             cors = await _configuration(call, store)
-    except (StoreError, TimeoutError):
+    except StoreError, TimeoutError:
         return []  # only refused requests need a look-up, and their own error is the one to send
     if cors is None and not config().s3.default_cors_origins:
         return []

@@ -72,7 +72,7 @@ class Acceptor:
                 return
             try:
                 client, _ = self._listener.accept()
-            except (BlockingIOError, ConnectionAbortedError):
+            except BlockingIOError, ConnectionAbortedError:
                 return
             except OSError as error:
                 log.warning("Cannot accept a connection: %s", error)

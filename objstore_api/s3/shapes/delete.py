@@ -88,7 +88,7 @@ def parse_moment(text: str) -> datetime:
         try:
             moment = read(text.strip())
             return moment.astimezone(UTC) if moment.tzinfo else moment.replace(tzinfo=UTC)
-        except (ValueError, OverflowError):
+        except ValueError, OverflowError:
             continue
     raise MalformedXML("<LastModifiedTime> must be an RFC 1123 or ISO 8601 time.")
 

@@ -85,7 +85,7 @@ async def _page(call: Call, store: Store, site: Website, path: str) -> Reply:
     is_folder = not path or path.endswith("/")
     try:
         page = await _find(call, store, f"{path}{site.index_document}" if is_folder else path)
-    except (AccessDenied, NoSuchKey):
+    except AccessDenied, NoSuchKey:
         if is_folder or not await _readable(call, store, f"{path}/{site.index_document}"):
             raise
         return _redirect(302, _with_query(call, _path_of(f"{path}/")))
@@ -109,7 +109,7 @@ async def _readable(call: Call, store: Store, key: str) -> read.Readable | None:
     try:
         with denials.probing():
             return await _find(call, store, key)
-    except (AccessDenied, NoSuchKey):
+    except AccessDenied, NoSuchKey:
         return None
 
 

@@ -77,7 +77,7 @@ def current_hosts(settings: Database) -> dict[str, Any]:
         return {}
     try:
         return dict(conninfo_to_dict(settings.hosts_file.read_text()))
-    except (OSError, ValueError, psycopg.ProgrammingError):
+    except OSError, ValueError, psycopg.ProgrammingError:
         return {}
 
 

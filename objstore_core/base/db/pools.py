@@ -114,7 +114,7 @@ class Lanes:
         async def work(held: _Held) -> list[Row]:
             try:
                 return await held.prepared.run(statement, parameters, self._timeout_s)
-            except (psycopg.errors.FeatureNotSupported, psycopg.errors.InvalidSqlStatementName):
+            except psycopg.errors.FeatureNotSupported, psycopg.errors.InvalidSqlStatementName:
                 # The plan is of a schema that has been migrated since: nothing has run.
                 held.is_broken = True
                 raise _ConnectionLost(is_stale=True, is_unsent=True) from None
@@ -200,7 +200,7 @@ class Lanes:
             # It takes no writes any more, as some hosters do with a full disk. Nothing has run.
             held.is_broken = True
             raise _ConnectionLost(is_stale=True, is_unsent=True) from why
-        except (psycopg.errors.DataCorrupted, psycopg.errors.IndexCorrupted):
+        except psycopg.errors.DataCorrupted, psycopg.errors.IndexCorrupted:
             held.is_broken = True
             with suppress(psycopg.Error, TimeoutError):
                 async with asyncio.timeout(_CANCEL_S):

@@ -127,7 +127,7 @@ def decode(algorithm: str, text: str) -> bytes:
     """The raw digest of a wire value; `InvalidRequest` when it is none of this algorithm."""
     try:
         raw = base64.b64decode(text, validate=True)
-    except (ValueError, binascii.Error):
+    except ValueError, binascii.Error:
         raw = b""
     # One digest has one wire form: the last letter's unused bits are no place for another.
     if len(raw) != ALGORITHMS[algorithm] or encode(raw) != text:

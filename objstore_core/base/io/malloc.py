@@ -26,7 +26,7 @@ def keep_freed_buffers() -> None:
     """Set it for this process. Harmless when repeated."""
     try:
         mallopt = ctypes.CDLL(None).mallopt
-    except (OSError, AttributeError):
+    except OSError, AttributeError:
         return
     mallopt(_ARENA_MAX, _ARENAS)
     mallopt(_MMAP_THRESHOLD, _LARGEST_BUFFER)

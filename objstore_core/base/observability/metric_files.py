@@ -261,7 +261,7 @@ def _histogram(metric: Metric, rows: dict[Labels, Any]) -> MetricFamily:
 def _load(path: Path) -> dict[str, list[Any]]:
     try:
         loaded: dict[str, list[Any]] = orjson.loads(path.read_bytes())
-    except (FileNotFoundError, orjson.JSONDecodeError):
+    except FileNotFoundError, orjson.JSONDecodeError:
         return {}
     return loaded
 

@@ -47,7 +47,7 @@ def read_entries(path: Path) -> list[Entry]:
         if "\N{NO-BREAK SPACE}".encode() in content:
             hint += "; the file contains no-break spaces, which YAML does not treat as spaces"
         raise ConfigurationError(f"{path}, line {line}: {error.problem}{hint}") from None
-    except (yaml.YAMLError, ValueError, OverflowError):
+    except yaml.YAMLError, ValueError, OverflowError:
         raise ConfigurationError(f"{path} contains invalid characters; save it as UTF-8") from None
 
 

@@ -193,7 +193,7 @@ def timestamp_of_date(text: str) -> str | None:
     try:
         moment = email.utils.parsedate_to_datetime(text)
         shown = moment.utctimetuple()
-    except (ValueError, TypeError, OverflowError, IndexError):
+    except ValueError, TypeError, OverflowError, IndexError:
         return None
     if shown.tm_year < 1970:
         return None

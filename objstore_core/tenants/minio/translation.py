@@ -104,7 +104,7 @@ def is_blank(text: str) -> bool:
     """Whether this is how MinIO says that a service account has no policy of its own."""
     try:
         document = json.loads(text or "null")
-    except (ValueError, RecursionError):
+    except ValueError, RecursionError:
         return False
     return document is None or (isinstance(document, dict) and not any(document.values()))
 

@@ -73,7 +73,7 @@ class ReadOnlyDrives(Destination):
         for drive in self._holders.get(name, []):
             try:
                 file = drive.get(name)
-            except (ShardCorrupt, ShardMissing, FileNotFoundError):
+            except ShardCorrupt, ShardMissing, FileNotFoundError:
                 file = b""
             except _FAILURES as error:
                 failure = f"{drive.label}: {error}"

@@ -253,7 +253,7 @@ def _is_ready(data: Path) -> bool:
     """Without hot standby, the postmaster says so only once recovery has ended."""
     try:
         return (data / "postmaster.pid").read_text().splitlines()[7].strip() == "ready"
-    except (FileNotFoundError, IndexError):
+    except FileNotFoundError, IndexError:
         return False
 
 

@@ -38,7 +38,7 @@ def _with_certificates(options: BrokerOptions) -> ssl.SSLContext:
             context.load_verify_locations(
                 cadata=options.ca_cert.encode("ascii", "replace").decode()
             )
-        except (ssl.SSLError, ValueError):
+        except ssl.SSLError, ValueError:
             message = "The option ca_cert must hold certificates in PEM format."
             raise InvalidArgument(message, field="ca_cert") from None
     if options.client_cert or options.client_key:

@@ -236,7 +236,7 @@ class Listener:
         try:
             found = await authorization.find(self._store, self._who, bucket)
             require_listening(found, self._who, "ListenNotification", self._selection.prefix)
-        except (AccessDenied, NoSuchBucket):
+        except AccessDenied, NoSuchBucket:
             return None
         prefix = self._selection.prefix
         await auditing.read(self._store, self._who, found, "ListenNotification", prefix)

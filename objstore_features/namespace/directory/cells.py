@@ -350,7 +350,7 @@ def _parse_token(token: str) -> tuple[list[str], str, str]:
         addresses, authority, code = orjson.loads(content)
         trust.client_context(authority)
         return checked_addresses(addresses), authority, str(code)
-    except (ValueError, TypeError, AttributeError, OSError, zlib.error):
+    except ValueError, TypeError, AttributeError, OSError, zlib.error:
         raise InvalidArgument("This is not a whole token of `objstore namespace token`.") from None
 
 

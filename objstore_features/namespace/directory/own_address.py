@@ -31,7 +31,7 @@ def require_owner() -> None:
     here = membership.require()
     try:
         answer = bridge.run(_ask(here))
-    except (StoreError, TimeoutError):  # in some networks, a cell cannot reach itself
+    except StoreError, TimeoutError:  # in some networks, a cell cannot reach itself
         answer = None
     if answer is None:
         instance.refuse_in_copy()

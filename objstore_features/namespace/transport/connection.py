@@ -154,7 +154,7 @@ class Connection(asyncio.BufferedProtocol):
             if self._parser is None or self.is_response_complete:
                 raise httptools.HttpParserError("Nothing was asked.")
             self._parser.feed_data(data)
-        except (httptools.HttpParserError, httptools.HttpParserUpgrade):
+        except httptools.HttpParserError, httptools.HttpParserUpgrade:
             self.close()
 
     def pause_writing(self) -> None:

@@ -129,7 +129,7 @@ class Pool:
                 self._alive_at = monotonic()
                 return True
             self._reason = _REFUSED if status == 403 else "Its database is down."
-        except (ConnectionError, TimeoutError):
+        except ConnectionError, TimeoutError:
             self._reason = self._reason if connection is None else "It does not answer."
         finally:
             if connection is not None:

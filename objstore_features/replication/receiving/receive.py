@@ -127,7 +127,7 @@ def _accepted_acl(bucket: BucketView, stored: str | None) -> str | None:
             acl.canned or all(g.grantee in GROUPS or is_hex(str(g.grantee), 64) for g in acl.grants)
         ):
             raise ValueError(stored)
-    except (ValueError, TypeError, RecursionError):
+    except ValueError, TypeError, RecursionError:
         raise InvalidArgument("The replica's ACL is not valid.") from None
     try:
         bucket.configuration.check(acl)

@@ -112,7 +112,7 @@ class ReplicaPlace(Place):
             if self._refusal:
                 raise self._refusal
             await http.put_document("", _TAGGING, _document(await _get_tags(http) | {name: text}))
-        except (Refused, NoSuchKey):
+        except Refused, NoSuchKey:
             if not (is_takeover and self._reads_object):
                 raise
             await http.put_document(f".{name}", {}, text)

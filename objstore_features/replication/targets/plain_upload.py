@@ -76,7 +76,7 @@ class PlainUpload:
         try:
             theirs = partial(plain_versions.md5_of, self._http, self._key, listed)
             return await _etag(listed.size, theirs) in ours
-        except (Refused, NoSuchKey):
+        except Refused, NoSuchKey:
             return False
 
     async def abort(self) -> None:

@@ -43,7 +43,7 @@ async def recent(http: RemoteBucket, key: str, since: datetime) -> list[Listed]:
     except Refused:
         try:
             headers, listed = await _current(http, key)
-        except (Refused, NoSuchKey):
+        except Refused, NoSuchKey:
             return []
     skew = _time(headers.get("Date")) - clock.now()
     return sorted(
@@ -69,7 +69,7 @@ async def has_opaque_etag(http: RemoteBucket, key: str, version: Listed) -> bool
     """Whether the server has encrypted the version, so that its ETag need not be an MD5."""
     try:
         headers, _ = await http.request("HEAD", key, {"versionId": version.id})
-    except (Refused, NoSuchKey):
+    except Refused, NoSuchKey:
         return False
     return "x-amz-server-side-encryption" in headers
 

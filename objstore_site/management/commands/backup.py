@@ -329,7 +329,7 @@ def parse_time(text: str) -> datetime:
             return clock.now() - timedelta(seconds=age_s)
         found = datetime.fromisoformat(words.removesuffix("UTC").strip())
         return found.astimezone(UTC) if found.tzinfo else found.replace(tzinfo=UTC)
-    except (ValueError, OverflowError):
+    except ValueError, OverflowError:
         raise ArgumentTypeError(
             f"expected a time such as 2026-03-01T14:30:00Z or '20m ago', not {text!r}"
         ) from None

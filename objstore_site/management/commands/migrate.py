@@ -121,6 +121,6 @@ def _goes_backward(options: dict[str, Any]) -> bool:
         name = (
             None if prefix == "zero" else executor.loader.get_migration_by_prefix(app, prefix).name
         )
-    except (AmbiguityError, KeyError):
+    except AmbiguityError, KeyError:
         return False  # Django reports the name, and changes nothing.
     return any(is_backward for _, is_backward in executor.migration_plan([(app, name)]))

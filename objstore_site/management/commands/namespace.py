@@ -290,7 +290,7 @@ class Command(NounCommand):
 def _seconds(text: str) -> int:
     try:
         return round(values.number(values.without_time_units(text.strip().lower())))
-    except (ValueError, OverflowError):
+    except ValueError, OverflowError:
         raise ArgumentTypeError(f"expected a duration such as 15m, not {text!r}") from None
 
 

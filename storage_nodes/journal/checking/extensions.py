@@ -69,7 +69,7 @@ def load(connection: Connection) -> Tools:
         try:
             connection.execute(_DECLARE.format(prefix=_OF_SESSION))
             return Tools(f"{_OF_SESSION}bt_index_check", reads_pages=True)
-        except (psycopg.errors.UndefinedFile, psycopg.errors.DiskFull):
+        except psycopg.errors.UndefinedFile, psycopg.errors.DiskFull:
             pass  # the modules are in a separate package on some systems
     granted = connection.execute(_GRANTED).fetchone()
     return Tools(granted[0] if granted else "")

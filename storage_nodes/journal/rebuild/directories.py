@@ -249,5 +249,5 @@ def _cluster_of(path: Path) -> UUID:
         return UUID(json.loads((path / IDENTITY).read_text())["cluster"])
     except FileNotFoundError:
         raise DriveRefused("No identity file: the drive is unmounted or unformatted.") from None
-    except (ValueError, KeyError, TypeError):
+    except ValueError, KeyError, TypeError:
         raise DriveRefused("The identity file is damaged.") from None

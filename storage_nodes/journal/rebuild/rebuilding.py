@@ -161,6 +161,6 @@ def _secrets(connection: psycopg.Connection[tuple[Any, ...]]) -> str:
         )
     try:
         keyring().open(bytes(row[1]), row[0])
-    except (StoreError, ValueError):
+    except StoreError, ValueError:
         return f"sealed under another master key than {key_file}: bring the right one"
     return "open with this home's master key"

@@ -107,7 +107,7 @@ def _read_error(path: Path) -> str | None:
         with path.open("rb") as file:
             while file.read(_PIECE_BYTES):
                 pass
-    except (FileNotFoundError, PermissionError):
+    except FileNotFoundError, PermissionError:
         return None
     except OSError as error:
         return error.strerror or str(error)

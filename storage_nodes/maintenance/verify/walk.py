@@ -131,7 +131,7 @@ def verify(cluster: Cluster, wanted: Wanted, progress: Progress | None = None) -
             if wanted.drive in (None, drive):
                 try:
                     orphans = _orphans(bridge.run(_store_of(cluster, drive)), drive)
-                except (StoreError, OSError):
+                except StoreError, OSError:
                     result.unlisted.append(drive)
                     continue
                 for finding in orphans:

@@ -26,7 +26,7 @@ def fd(tmp_path):
         file.write(CONTENT)
         try:
             os.preadv(file.fileno(), [bytearray(1)], 0, os.RWF_NOWAIT)
-        except (OSError, AttributeError):
+        except OSError, AttributeError:
             pytest.skip("this file system cannot read without waiting")
         yield file.fileno()
 

@@ -51,7 +51,7 @@ def vault(tmp_path_factory):
             def is_up():
                 try:
                     return client.is_authenticated()
-                except (OSError, hvac.exceptions.VaultError):
+                except OSError, hvac.exceptions.VaultError:
                     return False
 
             wait_for(is_up, "Vault")

@@ -114,7 +114,7 @@ def test_any_flipped_byte_is_noticed(header) -> None:
         damaged[at] ^= 1
         try:
             read(bytes(damaged))
-        except (ShardCorrupt, BadFormat):
+        except ShardCorrupt, BadFormat:
             continue
         unnoticed.append(at)
 

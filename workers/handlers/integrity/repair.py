@@ -273,7 +273,7 @@ async def examine(
                 broken[index] = known.get(index, "corrupt")
             else:
                 good.add(index)
-        except (StoreError, OSError, KeyError):
+        except StoreError, OSError, KeyError:
             unknown.add(index)
     return Health(frozenset(good), broken, frozenset(unknown), frozenset(trashed))
 
@@ -388,7 +388,7 @@ async def _is_lost_for_good(shards: Copies, index: int, here: Storage) -> bool:
         return True
     try:
         return await here.stores[drive].stat(_name(shards, index)) is None
-    except (StoreError, OSError, KeyError):
+    except StoreError, OSError, KeyError:
         return False
 
 

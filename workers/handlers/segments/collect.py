@@ -206,7 +206,7 @@ def _empty(here: Storage) -> Iterator[str | None]:
                     fraction=jobs.trash_fraction,
                 )
             )
-        except (StoreError, OSError):
+        except StoreError, OSError:
             continue  # its turn comes when it is back
         yield None
 

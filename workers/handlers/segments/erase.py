@@ -73,7 +73,7 @@ def _holds_deleted_bytes(row: SegmentRow, found: Contents, here: Storage) -> boo
     # A pack pads each group of records with zeros, and a small record fits into such a gap.
     try:
         space = compact.read_space(row, here, {})
-    except (NotEnoughShards, ShardCorrupt):
+    except NotEnoughShards, ShardCorrupt:
         return True  # the rewrite reports it
     return any(any(space[start:stop]) for start, stop in found.gaps)
 
@@ -85,7 +85,7 @@ def _has_tail(row: SegmentRow, here: Storage) -> bool:
         try:
             if drive and run(_has_bytes_from(here.stores[drive], name, HEADER_SIZE + row.size)):
                 return True
-        except (StoreError, OSError, KeyError):
+        except StoreError, OSError, KeyError:
             return True  # it may have one, and a rewrite retires that copy too
     return False
 

@@ -97,7 +97,7 @@ async def _rewrap_all(
         for row in waiting:
             try:
                 await _rewrap_one(store, row, key_version)
-            except (NoSuchBucket, NoSuchKey, NoSuchVersion):
+            except NoSuchBucket, NoSuchKey, NoSuchVersion:
                 pass  # deleted meanwhile
             except StoreError as error:
                 errors.append((f"{row[3]}/{row[2]}", error))

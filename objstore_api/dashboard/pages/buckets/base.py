@@ -109,7 +109,7 @@ class BucketPage(PageView):
         try:
             with probing():
                 return self.api.get(f"{self.resource}/{path}", **query)
-        except (AccessDenied, AccountProblem):
+        except AccessDenied, AccountProblem:
             return None
         except AuditUnavailable:
             if self.tab != "audit":  # that page explains a full backlog, and can raise its limit

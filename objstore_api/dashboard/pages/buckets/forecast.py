@@ -24,7 +24,7 @@ def forecast(view: BucketPage, proposal: Json) -> Json | None:
         with probing():
             now = view.api.post(path, proposal)
             later = view.api.post(path, proposal | {"eventually": True})
-    except (AccessDenied, AccountProblem):
+    except AccessDenied, AccountProblem:
         return None
     lines: dict[str, Json] = {}
     for column, dry_run in (("later", later), ("now", now)):

@@ -75,7 +75,7 @@ class LockObjectView(BucketPage):
         try:
             with probing():
                 head = self.api.send("HEAD", f"{self.resource}/objects/{self.key}")
-        except (AccessDenied, InvalidRequest):
+        except AccessDenied, InvalidRequest:
             listed = self.if_allowed("versions", key=self.key, limit=1)
             return listed["results"][0]["version_id"] if listed and listed["results"] else None
         return str(head["x-amz-version-id"])

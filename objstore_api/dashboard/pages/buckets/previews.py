@@ -30,7 +30,7 @@ def format_json(text: str) -> str | None:
     """Indent a document, keeping its numbers and member order. None if invalid or too deep."""
     try:
         compact = msgspec.json.format(text, indent=-1)
-    except (msgspec.DecodeError, RecursionError):
+    except msgspec.DecodeError, RecursionError:
         return None
     brackets = re.findall(r"[\[\]{}]", _JSON_STRING.sub("", compact))
     if max(accumulate(1 if one in "[{" else -1 for one in brackets), default=0) > MAX_JSON_DEPTH:

@@ -36,7 +36,7 @@ class ThumbnailView(BucketPage):
                 image = self._thumbnail()
         except SlowDown:
             return HttpResponse(status=204, headers={"Retry-After": "1"})
-        except (StoreError, subprocess.TimeoutExpired):
+        except StoreError, subprocess.TimeoutExpired:
             return HttpResponse(status=204)
         response = HttpResponse(image, "image/webp", status=200 if image else 204)
         if request.GET.get("etag"):

@@ -125,7 +125,7 @@ def _time(text: str) -> datetime | None:
     try:
         moment = datetime.fromisoformat(text)
         return moment.replace(tzinfo=moment.tzinfo or UTC).astimezone(UTC)
-    except (ValueError, OverflowError):
+    except ValueError, OverflowError:
         raise InvalidArgument("The expiry must look like 2030-01-31T00:00:00Z.") from None
 
 

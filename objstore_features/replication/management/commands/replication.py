@@ -95,7 +95,7 @@ def _past_time(text: str) -> datetime:
     try:
         found = datetime.fromisoformat(text)
         found = found.astimezone(UTC) if found.tzinfo else found.replace(tzinfo=UTC)
-    except (ValueError, OverflowError):
+    except ValueError, OverflowError:
         found = None
     if found is None or not 0 <= found.timestamp() <= clock.timestamp():
         raise ArgumentTypeError(f"expected a past time such as 2026-03-01T14:30:00Z, not {text!r}")

@@ -64,7 +64,7 @@ def test_no_flipped_bit_of_a_signed_body_is_accepted(data: st.DataObject) -> Non
 
     try:
         found = decode(machine, bytes(framed))
-    except (IncompleteBody, SignatureDoesNotMatch, InvalidChunkSizeError):
+    except IncompleteBody, SignatureDoesNotMatch, InvalidChunkSizeError:
         return
 
     # What may change is the spelling of a size (`A` for `a`), never the payload.

@@ -129,7 +129,7 @@ def test_the_directory_cell_is_lost_under_writes_and_comes_back(east, west):
             key, body = f"{cell.name}/{len(acknowledged) % 20}", os.urandom(2000)
             try:
                 answer = cell.s3.put_object(Bucket=bucket, Key=key, Body=body)
-            except (BotoCoreError, cell.s3.exceptions.ClientError):
+            except BotoCoreError, cell.s3.exceptions.ClientError:
                 continue
             acknowledged[key, answer["VersionId"]] = body
 

@@ -34,7 +34,7 @@ def test_eight_writers_lose_no_commit_to_a_killed_gateway_or_a_move(east, west):
                 catalog.load_table("sales.orders").append(rows(number))
             except exceptions.CommitFailedException:
                 refused.append(number)
-            except (OSError, exceptions.RESTError):
+            except OSError, exceptions.RESTError:
                 pass  # its outcome is unknown
             else:
                 acknowledged.append(number)
