@@ -15,7 +15,7 @@ from pathlib import Path
 
 from objstore_core.base import config as configuration
 from objstore_core.base.errors import ConfigurationError
-from objstore_core.base.io import damaged_files
+from objstore_core.base.io import damaged_files, strict_paths
 from objstore_core.base.io.files import replace_durably
 from objstore_site.locks import has_runner, has_runner_exited, runner_lock
 
@@ -72,7 +72,7 @@ def read_servers(home: Path) -> Servers | None:
             return None
         raise ConfigurationError(f"{home} cannot be read: {why.strerror}") from why
     # A copy that lacks the lock file has the addresses of the original.
-    is_copy = not runner_lock(home).exists() and (home / "location.json").exists()
+    is_copy = not strict_paths.exists(runner_lock(home)) and (home / "location.json").exists()
     if (is_copy and not has_runner(home)) or has_runner_exited(home):
         return None
     return Servers(
@@ -105,7 +105,7 @@ def reach_running_store() -> None:
 
 def _servers_of_other_hosts(current: configuration.Config) -> Servers | None:
     """Commands and single roles work on a host of a cluster whose runner is not running."""
-    if not (current.home / "keys" / "members.json").exists():
+    if not strict_paths.exists(current.home / "keys" / "members.json"):
         return None
     # By name: only hosts of a cluster need what it loads.
     urls = importlib.import_module("objstore_site.failover.urls")

@@ -21,6 +21,7 @@ from typing import Any
 from objstore_core.base import host_limits, memory_plan
 from objstore_core.base.config import config, default_environment, environment
 from objstore_core.base.errors import ConfigurationError
+from objstore_core.base.io import strict_paths
 from objstore_core.base.isolation import python_command
 from objstore_core.base.observability import logs
 from objstore_core.base.settings.flags import consume_flags, settings_parser
@@ -89,7 +90,9 @@ def node(arguments: argparse.Namespace) -> None:
         copies.own_drives(config().home, all_drives(config().home))
     paths = node_drives(config(), arguments.number)
     if registered := added_drives.read(config().home / "nodes" / name):
-        is_set_up = remembered_drives(config().home) or any(path.exists() for path in paths)
+        is_set_up = remembered_drives(config().home) or any(
+            strict_paths.exists(path) for path in paths
+        )
         paths = paths if name == own_name and is_set_up else registered
     drives = arguments.drives or map(str, paths)
     _become("storage_nodes.node", "--node", name, "--port", str(port), "--drives", *drives)

@@ -7,7 +7,7 @@ from datetime import timedelta
 from pathlib import Path
 
 from objstore_core.base.config import config
-from objstore_core.base.io import damaged_files
+from objstore_core.base.io import damaged_files, strict_paths
 from objstore_core.base.settings.redis_url import RedisAddress
 from objstore_site.addresses import django_database
 
@@ -16,7 +16,7 @@ _config = config()
 
 def _secret_key(file: Path) -> str:
     """The key the runner made, or one for this process alone (commands that sign nothing)."""
-    text = damaged_files.read_text(file) if file.is_file() else None
+    text = damaged_files.read_text(file) if strict_paths.is_file(file) else None
     return (text or "").strip() or secrets.token_urlsafe(48)
 
 

@@ -8,6 +8,8 @@ from collections.abc import Iterator
 from importlib.metadata import PathDistribution
 from pathlib import Path
 
+from objstore_core.base.io import strict_paths
+
 PREFIX = Path(sys.prefix)
 TARGET = PREFIX / "licenses"
 HEADER = """\
@@ -22,7 +24,7 @@ Row = tuple[str, str, str, str]
 
 def collect_conda() -> Iterator[Row]:
     """Copy the texts from the download cache, because installing a package leaves them there."""
-    for file in PREFIX.glob("*/conda-meta/*.json"):
+    for file in strict_paths.glob(PREFIX, "*/conda-meta/*.json"):
         record = json.loads(file.read_text())
         name, cached = f"conda/{record['name']}", Path(record["extracted_package_dir"])
         for source, target in (
@@ -30,7 +32,7 @@ def collect_conda() -> Iterator[Row]:
             ("share/licenses", ""),
             ("info/recipe", "recipe"),
         ):
-            if (cached / source).is_dir():
+            if strict_paths.is_dir(cached / source):
                 shutil.copytree(cached / source, TARGET / name / target, dirs_exist_ok=True)
         yield name, record["version"], record.get("license", "not declared"), record["url"]
 
@@ -38,7 +40,7 @@ def collect_conda() -> Iterator[Row]:
 def collect_python() -> Iterator[Row]:
     """Link to each package's metadata directory, which has its texts."""
     (TARGET / "python").mkdir(parents=True)
-    for directory in Path(sysconfig.get_path("purelib")).glob("*-info"):
+    for directory in strict_paths.glob(Path(sysconfig.get_path("purelib")), "*-info"):
         package = PathDistribution(directory)
         name, metadata = f"python/{package.name}", package.metadata
         (TARGET / name).symlink_to(directory)

@@ -19,6 +19,7 @@ from cryptography.hazmat.primitives.ciphers.aead import AESGCM
 from objstore_core.base import clock, key_files
 from objstore_core.base.config import config
 from objstore_core.base.errors import BadFormat
+from objstore_core.base.io import strict_paths
 from objstore_core.base.io.files import create_durably
 from objstore_core.base.key_files import KeyFile, Kind, WatchedKeyFile
 
@@ -67,7 +68,7 @@ def key_file(path: Path) -> bytes:
 
     The file appears whole or not at all, and is on stable storage before the key is used.
     """
-    if not path.exists():
+    if not strict_paths.exists(path):
         path.parent.mkdir(parents=True, exist_ok=True, mode=0o700)
         create_durably(path, os.urandom(KEY_BYTES).hex() + "\n")
     return key_files.read(Kind.MASTER, path).current

@@ -13,6 +13,8 @@ from importlib.machinery import ModuleSpec, PathFinder
 from pathlib import Path
 from types import ModuleType
 
+from objstore_core.base.io import strict_paths
+
 ROOT = Path(__file__).absolute().parents[2]
 # Listed, because ROOT may be a site-packages directory that holds other distributions too.
 PACKAGES = frozenset(
@@ -47,7 +49,9 @@ def python_command(module: str) -> list[str]:
     The child imports nothing from its working directory, unless that is where our packages are.
     """
     is_in_root = Path().samefile(ROOT)
-    if not is_in_root and (ROOT / "manage.py").exists():  # a checkout, which may not be installed
+    if not is_in_root and strict_paths.exists(
+        ROOT / "manage.py"
+    ):  # a checkout, which may not be installed
         found = f"import sys; sys.path.insert(0, {str(ROOT)!r}); {_RUN_PINNED}"
         return [sys.executable, "-P", "-c", found, module]
     # With -m, a user's `objects` on PYTHONPATH would be imported before anything could pin ours.

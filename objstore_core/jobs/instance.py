@@ -16,6 +16,7 @@ from django.db.models.functions import Now
 from objstore_core.base import notices
 from objstore_core.base.config import config
 from objstore_core.base.errors import NotOwner
+from objstore_core.base.io import strict_paths
 from objstore_core.django_helpers import interfaces, statements, trail
 from objstore_core.jobs.models import READY, Job, JobFamily, OutsidePlace, StoreInstance
 
@@ -121,7 +122,7 @@ def take_ownership(actor: str, places: Iterable[str] = ()) -> None:
         run_at=Now(), last_error=""
     )
     trail.tell(actor, "ownership.take", "store")
-    if (marker := home / notices.COPY_FILE).exists():
+    if strict_paths.exists(marker := home / notices.COPY_FILE):
         JobFamily.objects.filter(name__in=_ONCE_PAUSED).update(paused=False)
         marker.unlink()
     notices.post(home, notices.COPY, None)
@@ -144,7 +145,9 @@ def waiting_job_types() -> set[str]:
 @transaction.atomic
 def note_resumed(job_type: str, actor: str) -> None:
     """In a copy beside its original, resuming all waiting types takes ownership, as in 0.5.0."""
-    if (config().home / notices.COPY_FILE).exists() and job_type in (types := waiting_job_types()):
+    if strict_paths.exists(config().home / notices.COPY_FILE) and job_type in (
+        types := waiting_job_types()
+    ):
         resumed = {*locked().resumed, job_type}
         StoreInstance.objects.update(resumed=sorted(resumed))
         if resumed >= types:

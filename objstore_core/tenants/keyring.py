@@ -11,6 +11,7 @@ from pathlib import Path
 from objstore_core.base import crypto
 from objstore_core.base.config import config
 from objstore_core.base.errors import BadFormat, ConfigurationError
+from objstore_core.base.io import strict_paths
 from objstore_core.django_helpers.sealed_columns import SealedColumn, sealed_column
 from objstore_core.tenants.models import AccessKey
 
@@ -40,7 +41,7 @@ class Keyring:
 
     def open_column(self, column: SealedColumn, sealed: bytes | memoryview, name: object) -> str:
         """`open` for the row of any sealed column."""
-        if not self._file.exists():
+        if not strict_paths.exists(self._file):
             raise ConfigurationError(f"The master key {self._file} is missing.")
         return column.open(sealed, name).decode()
 
@@ -54,7 +55,7 @@ class Keyring:
         witness = AccessKey.objects.values_list("id", "secret").order_by("created").first()
         if witness is None:
             return
-        if not self._file.exists():
+        if not strict_paths.exists(self._file):
             raise ConfigurationError(
                 f"The master key {self._file} is missing, and secrets are encrypted with it:"
                 " restore it from a backup."

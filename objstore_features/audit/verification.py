@@ -13,6 +13,7 @@ from objstore_core.base.errors import (
     InvalidTargetBucketForLogging,
     NoSuchConfiguration,
 )
+from objstore_core.base.io import strict_paths
 from objstore_core.django_helpers import statements
 from objstore_features.audit import chaining, routing
 from objstore_features.audit.checking import Scan
@@ -48,7 +49,7 @@ def verify(
             scan = _scan_bucket(trail, scan)
         else:
             folder = directory / trail.folder
-            for file in sorted(filter(Path.is_file, folder.rglob("*"))):
+            for file in sorted(filter(strict_paths.is_file, strict_paths.descendants(folder))):
                 scan.add(str(file.relative_to(folder)), file.read_bytes())
         result.unchecked += _compare_ends(trail, scan)
         result.records += scan.records

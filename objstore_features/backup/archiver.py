@@ -16,6 +16,7 @@ from django.db import DatabaseError
 
 from objstore_core.base.config import config
 from objstore_core.base.errors import BackupError, BackupToolFailed, StoreError
+from objstore_core.base.io import strict_paths
 from objstore_features.backup import continuity, envelope, local_trash, names, scratch, timelines
 from objstore_features.backup.destinations.base import Check, Destination
 from objstore_features.backup.destinations.opening import open_destination
@@ -183,7 +184,9 @@ def _receive(
             check()
             path = work / timelines.segment_name(timeline, start, size)
             length = min(end - start, size - start % size, envelope.part_bytes())
-            with (path if path.exists() else path.with_suffix(".partial")).open("rb") as file:
+            with (path if strict_paths.exists(path) else path.with_suffix(".partial")).open(
+                "rb"
+            ) as file:
                 file.seek(start % size)
                 content = file.read(length)
             if len(content) != length:
@@ -197,4 +200,4 @@ def _is_database_disk_low() -> bool:
     if database_disks.is_full():
         return True
     data = config().home / "postgresql"
-    return data.is_dir() and local_trash.room_bytes(data) < LOW_SPACE_BYTES
+    return strict_paths.is_dir(data) and local_trash.room_bytes(data) < LOW_SPACE_BYTES

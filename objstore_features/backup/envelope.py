@@ -13,6 +13,7 @@ from cryptography.hazmat.primitives.ciphers.aead import AESGCM
 from objstore_core.base import crypto
 from objstore_core.base.config import config
 from objstore_core.base.errors import BackupDamaged, BackupError, BadFormat
+from objstore_core.base.io import strict_paths
 
 # Larger streams are split, so that no file has to be streamed.
 MAX_CONTENT_BYTES = 8 << 20
@@ -79,5 +80,5 @@ def _checksum(name: str, data: bytes) -> bytes:
 def _require_master_key() -> None:
     """`crypto` would generate a new key, which opens nothing."""
     path = config().crypto.master_key_file
-    if not path.exists():
+    if not strict_paths.exists(path):
         raise BackupError(f"Backups are encrypted with the master key, and {path} is missing.")

@@ -14,6 +14,7 @@ from pathlib import Path
 
 from objstore_core.base.config import config
 from objstore_core.base.errors import BackupError
+from objstore_core.base.io import strict_paths
 
 _PREFIX = "backup-scratch-"
 # Set while backups are taken. A restore must not purge the trash, because it needs what is there.
@@ -44,11 +45,11 @@ def require_space(path: Path, size_bytes: int, purpose: str) -> None:
 def directory(parent: Path | None = None) -> Iterator[Path]:
     """A directory that is removed afterwards, or by the next caller if this process is killed."""
     parent = parent or config().backup.scratch_dir
-    if not parent.is_dir():
+    if not strict_paths.is_dir(parent):
         raise BackupError(f"The scratch directory {parent} does not exist.")
     # The parent's lock keeps a sweep from finding a new directory before it is locked.
     with _locked(parent, fcntl.LOCK_EX):
-        for old in parent.glob(f"{_PREFIX}*"):
+        for old in strict_paths.glob(parent, f"{_PREFIX}*"):
             with suppress(OSError), _locked(old, fcntl.LOCK_EX | fcntl.LOCK_NB):
                 shutil.rmtree(old)
         path = Path(tempfile.mkdtemp(prefix=_PREFIX, dir=parent))

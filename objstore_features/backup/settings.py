@@ -13,6 +13,7 @@ from typing import Any
 
 from objstore_core.base.config import Backups, config
 from objstore_core.base.errors import BackupError, BadFormat
+from objstore_core.base.io import strict_paths
 from objstore_core.base.io.files import replace_durably
 from objstore_core.django_helpers.sealed_columns import sealed_column
 from objstore_features.backup.models import BackupSettings
@@ -58,7 +59,7 @@ def uses_saved_destination(row: BackupSettings) -> bool:
 def open_options(row: BackupSettings) -> dict[str, Any]:
     """The saved destination's options. Raises `BackupError` without their master key."""
     key_file = config().crypto.master_key_file
-    if not key_file.exists():  # `crypto` would generate a new one
+    if not strict_paths.exists(key_file):  # `crypto` would generate a new one
         raise BackupError(f"The backup destination is encrypted, and {key_file} is missing.")
     try:
         return dict(json.loads(OPTIONS.open(row.options)))
@@ -75,9 +76,9 @@ def refresh_copy() -> None:
     text = json.dumps({"destination": row.destination, "options": options}) + "\n"
     try:
         if not row.destination:
-            if file.exists():
+            if strict_paths.exists(file):
                 file.unlink(missing_ok=True)
-        elif not file.exists() or file.read_bytes() != text.encode():
+        elif not strict_paths.exists(file) or file.read_bytes() != text.encode():
             replace_durably(file, text)
     except OSError as error:
         log.warning("Cannot record the backup destination", extra={"why": str(error)})
@@ -86,7 +87,7 @@ def refresh_copy() -> None:
 def read_copy() -> BackupSettings:
     """The saved destination as this host last saw it. It needs no database."""
     file = config().home / COPY_FILE
-    if "destination" in set_on_host() or not file.exists():
+    if "destination" in set_on_host() or not strict_paths.exists(file):
         return BackupSettings()
     try:
         copy = json.loads(file.read_bytes())

@@ -7,6 +7,7 @@ from collections.abc import Mapping
 from pathlib import Path
 
 from objstore_core.base.complaint import Complaint
+from objstore_core.base.io import strict_paths
 from objstore_core.base.settings.sources import RawValue, is_service_link
 from objstore_core.kms.names import KEY_NAME
 from objstore_features.minio_config import brokers, identity, webhooks
@@ -125,7 +126,7 @@ def _credential(variables: Mapping[str, str], names: tuple[str, ...]) -> RawValu
     for name in names:
         if file := variables.get(f"{name}_FILE"):
             # A bare name may be that of a Docker secret.
-            path = Path(file) if Path(file).exists() else Path("/run/secrets", file)
+            path = Path(file) if strict_paths.exists(Path(file)) else Path("/run/secrets", file)
             return RawValue(_text(path, f"{name}_FILE").strip(), f"{name}_FILE")
         if name in variables:
             return RawValue(variables[name], name)

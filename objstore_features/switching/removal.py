@@ -8,7 +8,7 @@ from contextlib import suppress
 from pathlib import Path
 
 from objstore_core.base import failpoints
-from objstore_core.base.io import deadline
+from objstore_core.base.io import deadline, strict_paths
 from objstore_core.base.io.files import sync_directory
 from objstore_features.minio_volume.keys import Key
 from objstore_features.minio_volume.volume import Volume
@@ -27,7 +27,7 @@ def obstacle(key: Key, newest_ns: int) -> str:
         return unreadable[0][1]
     if any(version.modified_ns > newest_ns for version in key.versions):
         return "MinIO has written it since the switch."
-    if any(folder.is_symlink() for folder in key.bucket_folders()):
+    if any(strict_paths.is_symlink(folder) for folder in key.bucket_folders()):
         return "Its bucket is a link, whose files a copy of the store would share."
     return ""
 

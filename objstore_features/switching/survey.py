@@ -13,6 +13,7 @@ from buckets.values import BucketView
 from objstore_core.base import clock
 from objstore_core.base.complaint import Complaint
 from objstore_core.base.errors import StoreError
+from objstore_core.base.io import strict_paths
 from objstore_core.base.names import RESERVED_BUCKETS, is_bucket_name
 from objstore_core.base.wording import counted
 from objstore_core.tenants.minio.translation import translate
@@ -177,7 +178,9 @@ def note_leftovers(volume: Volume, report: Report) -> None:
             for document in client_of(volume, name).unknown_documents:
                 report.add(SETTING, bucket=name, detail=f"{document:.100} is not understood.")
     folders = (drive.root / SYSTEM_BUCKET / "multipart" for drive in volume.layout.drives)
-    if uploads := {path.parent.name for one in folders for path in one.glob("*/*/xl.meta")}:
+    if uploads := {
+        path.parent.name for one in folders for path in strict_paths.glob(one, "*/*/xl.meta")
+    }:
         report.add(NOTE, detail=f"Unfinished uploads must be started again: {len(uploads)}.")
 
 
@@ -205,7 +208,7 @@ def preview(volume: Volume, report: Report) -> str:
 
 def require_room(home: Path, totals: Totals) -> None:
     """For the rows, their indexes, their changes and the first snapshot."""
-    space = os.statvfs(next(path for path in (home, *home.parents) if path.exists()))
+    space = os.statvfs(next(path for path in (home, *home.parents) if strict_paths.exists(path)))
     if space.f_bavail * space.f_frsize < (needed := (64 << 20) + 3000 * totals.versions):
         raise Complaint(
             f"The database needs about {size_text(needed)} in {home}. Free that much, or put it"

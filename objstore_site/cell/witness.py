@@ -12,6 +12,7 @@ from subprocess import TimeoutExpired
 
 from objstore_core.base.config import config
 from objstore_core.base.errors import InvalidArgument, StoreError
+from objstore_core.base.io import strict_paths
 from objstore_core.base.io.files import replace_durably
 from objstore_core.base.lease_service import WITNESS, LeaseService
 from objstore_core.base.settings.flags import consume_flags, settings_parser
@@ -67,7 +68,7 @@ def main() -> int:
 
 def _member(directory: Path, token: str | None, listen: str | None) -> Member:
     saved = directory / "token"
-    if token is None and not saved.exists():
+    if token is None and not strict_paths.exists(saved):
         raise InvalidArgument(
             "Give the token that `objstore namespace set --auto-failover on --witness HOST` prints."
         )

@@ -11,6 +11,7 @@ from pathlib import Path
 from django.db import transaction
 
 from objstore_core.base.errors import StoreError
+from objstore_core.base.io import strict_paths
 from objstore_features.namespace import membership
 from objstore_site.declarations import history, references
 from objstore_site.declarations.report import describe_kept
@@ -55,7 +56,7 @@ def apply_at_start(path: Path, home: Path) -> list[str]:
 
 def _is_outdated(versions: history.History, own: Path) -> bool:
     """A host that had the latest version and now has an earlier one was rolled back on purpose."""
-    previous = own.read_text() if own.exists() else ""
+    previous = own.read_text() if strict_paths.exists(own) else ""
     return versions.was_applied() and versions.latest_digest() not in (versions.digest, previous)
 
 

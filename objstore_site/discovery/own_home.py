@@ -14,7 +14,7 @@ import msgspec
 from objstore_core.base import key_files
 from objstore_core.base.config import Config
 from objstore_core.base.errors import ConfigurationError
-from objstore_core.base.io import damaged_files
+from objstore_core.base.io import damaged_files, strict_paths
 from objstore_site.discovery import addresses
 from objstore_site.discovery.messages import Answer, Greeting, State
 from objstore_site.failover import founding, retired_passwords, rotation
@@ -99,7 +99,9 @@ def join(config: Config, own: Greeting, offer: Answer) -> str:
         zone = former.profile.zone or zone
         address = former.address if addresses.is_local(former.address) else address
         # Its further nodes were inside the lost home, and end only when it is replaced.
-        is_home_lost = not (own.name or own.has_database or (config.home / "drives").exists())
+        is_home_lost = not (
+            own.name or own.has_database or strict_paths.exists(config.home / "drives")
+        )
         if len(former.profile.nodes) > 1 and is_home_lost:
             name = ""
     name = name or joining.new_name()

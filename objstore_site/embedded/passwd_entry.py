@@ -9,6 +9,7 @@ from collections.abc import Iterator
 from contextlib import contextmanager
 from pathlib import Path
 
+from objstore_core.base.io import strict_paths
 from objstore_site.embedded import programs
 from objstore_site.system import temporary
 
@@ -45,7 +46,7 @@ def _has_account(uid: int) -> bool:
 def _nss_wrapper() -> Path:
     """The machine's library, or else conda-forge's."""
     for place in ("lib", "lib64", f"lib/{os.uname().machine}-linux-gnu"):
-        if (library := Path("/usr", place, _LIBRARY)).exists():
+        if strict_paths.exists(library := Path("/usr", place, _LIBRARY)):
             return library
     directory = programs.install_directory("servers-nss-wrapper")
     if why := programs.fetch(directory, ["nss_wrapper"]):

@@ -23,6 +23,7 @@ from urllib.parse import quote
 
 import psutil
 
+from objstore_core.base.io import strict_paths
 from objstore_core.base.io.files import replace_durably
 from objstore_core.base.settings.sections import drive_reserve
 from objstore_site.embedded import (
@@ -154,7 +155,7 @@ class EmbeddedPostgres:
         limits only the time without progress.
         """
         account = privileges.server_account()
-        if not (self.data / "PG_VERSION").exists():
+        if not strict_paths.exists(self.data / "PG_VERSION"):
             self.initialize(None)
         self.process = None
 
@@ -227,8 +228,12 @@ class EmbeddedPostgres:
 
     def _prepare(self, account: privileges.Account | None) -> None:
         ownership.repair_database(self.data, account)
-        if account is None and self.sockets.exists() and self.sockets.stat().st_uid != os.geteuid():
-            for stale in self.sockets.glob(".s.PGSQL.*"):
+        if (
+            account is None
+            and strict_paths.exists(self.sockets)
+            and self.sockets.stat().st_uid != os.geteuid()
+        ):
+            for stale in strict_paths.glob(self.sockets, ".s.PGSQL.*"):
                 stale.unlink()
             self.sockets.rmdir()
         self.sockets.mkdir(parents=True, exist_ok=True)

@@ -10,6 +10,7 @@ from pathlib import Path
 import psutil
 
 from objstore_core.base.db.damage import DatabaseDamaged, is_damage, is_suspicious
+from objstore_core.base.io import strict_paths
 from objstore_site.system import exit_codes
 
 _FATAL = re.compile(r"\b(FATAL|PANIC): ")
@@ -78,7 +79,7 @@ def new_errors(log: Path, offset: int) -> tuple[list[tuple[str, str]], int]:
 
 def logged_cause(log: Path | None, offset: int) -> str:
     """The first fatal message after `offset`, with the lines that explain it."""
-    if log is None or not log.is_file():
+    if log is None or not strict_paths.is_file(log):
         return "no log was kept"
     text = _read(log, offset)
     lines = [_PREFIX.sub("", one) for one in text.splitlines() if "database system is" not in one]
@@ -117,7 +118,7 @@ def stale_lock_variables(data: Path) -> dict[str, str]:
 
 
 def _read(log: Path | None, offset: int) -> str:
-    if log is None or not log.is_file():
+    if log is None or not strict_paths.is_file(log):
         return ""
     with log.open("rb") as file:
         file.seek(offset)

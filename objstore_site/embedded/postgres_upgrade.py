@@ -12,6 +12,7 @@ from pathlib import Path
 import psycopg
 from psycopg import sql
 
+from objstore_core.base.io import strict_paths
 from objstore_site.embedded import passwd_entry, programs
 from objstore_site.embedded.postgres import USER, EmbeddedPostgres
 from objstore_site.home import database_path
@@ -78,7 +79,7 @@ def _copy(data: Path, copy: Path) -> None:
     for name in ("postgresql.conf", "postgresql.auto.conf"):
         (copy / name).write_text("")
     if (account := privileges.server_account()) is not None:
-        for path in (copy, *copy.rglob("*")):
+        for path in (copy, *strict_paths.descendants(copy)):
             os.chown(path, account.uid, account.gid)
 
 
@@ -133,7 +134,7 @@ def _run_pg_upgrade(old: EmbeddedPostgres, new: EmbeddedPostgres, major: int) ->
 
 def describe_failure(output: str, data: Path) -> str:
     """The end of the log that pg_upgrade names, which is deleted with the workspace."""
-    for log in sorted(data.glob("pg_upgrade_output.d/*/log/*.log")):
+    for log in sorted(strict_paths.glob(data, "pg_upgrade_output.d/*/log/*.log")):
         if f'{log.name}"' in output:
             output = log.read_text(errors="replace")
             break

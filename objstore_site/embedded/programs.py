@@ -23,6 +23,7 @@ from time import monotonic
 
 from objstore_core.base import backoff
 from objstore_core.base.install_hints import IMAGE_MARKER
+from objstore_core.base.io import strict_paths
 from objstore_site.system import temporary
 from objstore_site.system.installation import REPOSITORY
 
@@ -30,7 +31,9 @@ from objstore_site.system.installation import REPOSITORY
 def install_directory(name: str) -> Path:
     """In the virtual environment, else in the user's home, else among the temporary files."""
     beside, home = Path(sys.prefix) / name, os.path.expanduser("~")
-    if beside.exists() or (sys.prefix != sys.base_prefix and os.access(sys.prefix, os.W_OK)):
+    if strict_paths.exists(beside) or (
+        sys.prefix != sys.base_prefix and os.access(sys.prefix, os.W_OK)
+    ):
         return beside
     shared = Path(home, ".local/share/objstore")
     if os.path.exists(shared) or os.access(home, os.W_OK):
@@ -74,7 +77,7 @@ def postgresql(major: int | None) -> Path:
 
     Raises RuntimeError, which says what to install, when there is none.
     """
-    if complete(updated := _postgresql_link(major or POSTGRESQL)).is_file():
+    if strict_paths.is_file(complete(updated := _postgresql_link(major or POSTGRESQL))):
         return updated.resolve() / "bin"
     if major in {None, POSTGRESQL}:
         if not are_fetched(FETCHED) and (own := _instead_of_download(major)):
@@ -199,7 +202,7 @@ def etcd(minor: Version | None = None) -> Path:
     for found in (earlier, shutil.which("etcd")):
         if found and version_of(Path(found))[:2] in ([minor] if minor else ETCD_SUPPORTED):
             return Path(found)
-    if wanted == ETCD and Path(sys.prefix, IMAGE_MARKER).exists():
+    if wanted == ETCD and strict_paths.exists(Path(sys.prefix, IMAGE_MARKER)):
         raise RuntimeError("The slim image has no etcd, which failover needs. Use the full image.")
     raise RuntimeError(
         f"There is no etcd {name} for this cluster ({why}): install one (Debian: apt install"
@@ -215,7 +218,7 @@ def unpinned_etcd() -> Path | None:
 
 def _fetched_unpinned_etcd() -> Path | None:
     directory = FETCHED.with_name("servers-etcd")
-    return directory / "bin/etcd" if complete(directory).is_file() else None
+    return directory / "bin/etcd" if strict_paths.is_file(complete(directory)) else None
 
 
 def is_etcd_fetched() -> bool:
@@ -282,7 +285,7 @@ def _fetch_with_backoff(directory: Path, packages: Sequence[str]) -> str:
 def are_fetched(directory: Path = FETCHED, packages: Sequence[str] = PACKAGES) -> bool:
     """Is a directory complete, and made for these very packages?"""
     mark = complete(directory)
-    return mark.is_file() and mark.read_text().splitlines() == list(packages)
+    return strict_paths.is_file(mark) and mark.read_text().splitlines() == list(packages)
 
 
 def complete(directory: Path) -> Path:
@@ -294,7 +297,10 @@ def _machines_postgresql() -> dict[int, Path]:
     """The directories of programs that the machine has, by major version."""
     found = {}
     on_path = shutil.which("postgres")
-    for program in [*DEBIAN.glob("*/bin/postgres"), *([Path(on_path)] if on_path else [])]:
+    for program in [
+        *strict_paths.glob(DEBIAN, "*/bin/postgres"),
+        *([Path(on_path)] if on_path else []),
+    ]:
         said = subprocess.run([program, "--version"], capture_output=True, text=True, check=False)
         if version := re.match(r"postgres \(PostgreSQL\) (\d+)", said.stdout):
             found[int(version[1])] = program.resolve().parent

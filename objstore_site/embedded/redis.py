@@ -12,6 +12,7 @@ from urllib.parse import quote
 import psutil
 
 from objstore_core.base.config import environment
+from objstore_core.base.io import strict_paths
 from objstore_core.base.io.files import replace_durably
 from objstore_site.embedded import programs
 from objstore_site.embedded.postgres import is_alive
@@ -127,7 +128,11 @@ class EmbeddedRedis:
         )
 
     def _last_line(self) -> str:
-        text = self.log.read_text(errors="replace") if self.log and self.log.is_file() else ""
+        text = (
+            self.log.read_text(errors="replace")
+            if self.log and strict_paths.is_file(self.log)
+            else ""
+        )
         return text.strip().rpartition("\n")[2] or "it logged nothing"
 
     def _answers(self) -> bool:

@@ -9,6 +9,7 @@ from pathlib import Path
 
 import psutil
 
+from objstore_core.base.io import strict_paths
 from objstore_site.embedded import wal
 from objstore_site.system import pid_files
 
@@ -32,7 +33,9 @@ def observe(data: Path) -> Progress | None:
     try:
         segment = _current_segment(replaying)
         # A server that waits for more WAL polls for it, so its activity proves nothing.
-        polls = any((data / f"{kind}.signal").exists() for kind in ("standby", "recovery"))
+        polls = any(
+            strict_paths.exists(data / f"{kind}.signal") for kind in ("standby", "recovery")
+        )
         work = [] if polls and segment else [_work(one) for one in (replaying, *checkpointing)]
     except psutil.Error:
         return None

@@ -8,6 +8,7 @@ from time import monotonic
 
 from objstore_core.base import notices
 from objstore_core.base.db.damage import is_damage, is_suspicious
+from objstore_core.base.io import strict_paths
 from objstore_site.embedded import postgres_failure
 from objstore_site.home.directory import Home
 
@@ -19,7 +20,7 @@ class Suspicion:
 
     def __init__(self, home: Home, *logs: Path) -> None:
         self._home = home
-        self._offsets = {log: log.stat().st_size if log.exists() else 0 for log in logs}
+        self._offsets = {log: log.stat().st_size if strict_paths.exists(log) else 0 for log in logs}
         self._is_suspect = False
         self._pause_s, self._not_before = _FIRST_PAUSE_S, 0.0
 
@@ -34,7 +35,7 @@ class Suspicion:
 
     def take(self) -> bool:
         """Whether the caller must begin a check now."""
-        is_wanted = self._is_suspect or (self._home.run / notices.DAMAGE_FILE).exists()
+        is_wanted = self._is_suspect or strict_paths.exists(self._home.run / notices.DAMAGE_FILE)
         if not is_wanted or monotonic() < self._not_before:
             return False
         self._is_suspect = False

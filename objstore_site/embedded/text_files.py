@@ -7,6 +7,7 @@ import re
 from collections.abc import Iterator
 from pathlib import Path
 
+from objstore_core.base.io import strict_paths
 from objstore_core.base.io.files import replace_durably
 
 _RULES = "pg_hba.conf"
@@ -24,10 +25,10 @@ _RULE = re.compile(rb"^\s*[^#\s]", re.MULTILINE)
 
 def renew(data: Path) -> Iterator[Path]:
     """Yields each file that it has renewed. The former one stays, as `NAME.damaged`."""
-    if not (data / "PG_VERSION").exists() or not (data / "base").is_dir():
+    if not strict_paths.exists(data / "PG_VERSION") or not strict_paths.is_dir(data / "base"):
         return
     if not _VERSION.fullmatch(_read(data / "PG_VERSION") or b""):
-        copies = {_read(file) or b"" for file in data.glob("base/*/PG_VERSION")}
+        copies = {_read(file) or b"" for file in strict_paths.glob(data, "base/*/PG_VERSION")}
         if len(copies) == 1 and _VERSION.fullmatch(version := copies.pop()):
             yield _replace(data / "PG_VERSION", version)
     for name, default in _DEFAULTS.items():

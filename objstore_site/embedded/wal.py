@@ -8,6 +8,7 @@ import subprocess
 from contextlib import suppress
 from pathlib import Path
 
+from objstore_core.base.io import strict_paths
 from objstore_site.embedded import programs
 
 SEGMENT_BYTES = 16 << 20
@@ -29,7 +30,7 @@ def segment_start(name: str) -> tuple[int, int]:
 def written_segments(data: Path) -> list[tuple[int, int]]:
     """The starts of the segments that hold WAL, in order, without recycled and empty files."""
     found = []
-    for file in (data / "pg_wal").glob("*"):
+    for file in strict_paths.glob(data / "pg_wal", "*"):
         if SEGMENT_NAME.fullmatch(file.name):
             with suppress(FileNotFoundError, struct.error), file.open("rb") as segment:
                 magic, _, _, address = _PAGE_HEADER.unpack(segment.read(_PAGE_HEADER.size))
@@ -70,7 +71,7 @@ def position(data: Path) -> tuple[int, int]:
     The server may be running or stopped. `UNKNOWN` if the directory holds no complete database.
     """
     try:
-        if not (data / "global" / "pg_control").exists():
+        if not strict_paths.exists(data / "global" / "pg_control"):
             return UNKNOWN
         binaries = programs.postgresql(int((data / "PG_VERSION").read_text()))
         # The control file lags behind by up to a checkpoint, so it is only a lower bound.
@@ -82,7 +83,7 @@ def position(data: Path) -> tuple[int, int]:
 def end_of_files(data: Path, major: int | None) -> tuple[int, int] | None:
     """Where the WAL ends, whatever the other files hold. None for an unfinished clone."""
     with suppress(OSError, RuntimeError, subprocess.TimeoutExpired):
-        if major and not (data / "backup_label").exists():
+        if major and not strict_paths.exists(data / "backup_label"):
             binaries = programs.postgresql(major)
             return last_record_end(binaries, data)
     return None

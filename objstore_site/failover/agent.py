@@ -19,6 +19,7 @@ from msgspec.structs import replace
 
 from objstore_core.base import clock, notices
 from objstore_core.base.errors import InvalidRequest
+from objstore_core.base.io import strict_paths
 from objstore_core.base.observability import metrics
 from objstore_core.base.version import VERSION
 from objstore_site.embedded import startup_progress
@@ -140,8 +141,8 @@ class Agent:
             is_primary=state.is_primary,
             is_streaming=state.is_streaming,
             has_quorum=self._keys is not None,
-            has_etcd_data=(self.site.etcd_data(self.roster) / "member").is_dir(),
-            is_paused=self.site.paused_file.exists(),
+            has_etcd_data=strict_paths.is_dir(self.site.etcd_data(self.roster) / "member"),
+            is_paused=strict_paths.exists(self.site.paused_file),
             is_failover_paused=self._is_failover_paused,
             standbys=standbys,
             oldest_wal_lsn=state.oldest_wal_lsn,
@@ -158,7 +159,8 @@ class Agent:
             health=health,
             damage=mark.damage if mark else "",
             repair_advice=self._damage.repair.advice if self._damage.repair else "",
-            is_checking=state.is_primary and (self.site.home.run / notices.DAMAGE_FILE).exists(),
+            is_checking=state.is_primary
+            and strict_paths.exists(self.site.home.run / notices.DAMAGE_FILE),
             is_verified=not mark and self._damage.verified_timeline == state.timeline > 0,
             verified_at=self._damage.verified_at,
             is_cloning=self._recloner.is_cloning,

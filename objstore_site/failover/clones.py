@@ -13,6 +13,7 @@ from contextlib import contextmanager
 from pathlib import Path
 
 from objstore_core.base import clock
+from objstore_core.base.io import strict_paths
 from objstore_core.base.io.files import replace_durably
 from objstore_site.embedded import wal
 from objstore_site.failover import damage_mark
@@ -54,7 +55,7 @@ def _swap_in(site: Site) -> bool:
     if reached == wal.UNKNOWN or reached < wal.position(data):
         discard(site, clone)
         return False
-    if replaced(site).exists():
+    if strict_paths.exists(replaced(site)):
         # The data directory is an earlier clone that never streamed. The original stays.
         shutil.rmtree(_beside(site, _DISCARDED), ignore_errors=True)
         data.rename(_beside(site, _DISCARDED))
@@ -68,7 +69,11 @@ def _swap_in(site: Site) -> bool:
 def finish_swap(site: Site) -> None:
     """The second half of `swap_in`, which a kill may have left undone."""
     data = site.home.database
-    if verified(site).exists() and replaced(site).exists() and not database_path.has_files(data):
+    if (
+        strict_paths.exists(verified(site))
+        and replaced(site).exists()
+        and not database_path.has_files(data)
+    ):
         verified(site).rename(data)
         database_path.sync_directory(data.parent)
         damage_mark.clear(site)
@@ -86,12 +91,12 @@ def unmark(site: Site) -> None:
 
 
 def is_kept(site: Site) -> bool:
-    return (site.home.database / _KEEP).exists()
+    return strict_paths.exists(site.home.database / _KEEP)
 
 
 def retire_replaced(site: Site) -> Path | None:
     """Delete the copy that a clone has replaced, or return the name under which it is kept."""
-    if (replaced(site) / _KEEP).exists():
+    if strict_paths.exists(replaced(site) / _KEEP):
         return replaced(site).rename(dated(site.home.database))
     discard(site, replaced(site))
     return None
@@ -105,7 +110,7 @@ def dated(data: Path) -> Path:
 def discard_unused(site: Site) -> None:
     """Delete a clone that was not swapped in, unless the runner is in the middle of that."""
     shutil.rmtree(unfinished(site), ignore_errors=True)
-    if verified(site).exists():
+    if strict_paths.exists(verified(site)):
         with _locked(site):
             if database_path.has_files(site.home.database):
                 discard(site, verified(site))
@@ -113,7 +118,7 @@ def discard_unused(site: Site) -> None:
 
 def discard(site: Site, directory: Path) -> None:
     """Renamed first, so that a half-deleted directory is never taken for a copy."""
-    if directory.exists():
+    if strict_paths.exists(directory):
         shutil.rmtree(_beside(site, _DISCARDED), ignore_errors=True)
         directory.rename(_beside(site, _DISCARDED))
         shutil.rmtree(_beside(site, _DISCARDED), ignore_errors=True)

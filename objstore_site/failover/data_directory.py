@@ -13,6 +13,7 @@ from contextlib import suppress
 from dataclasses import replace
 from pathlib import Path
 
+from objstore_core.base.io import strict_paths
 from objstore_core.base.io.files import replace_durably
 from objstore_site.embedded import wal
 from objstore_site.embedded.postgres import EmbeddedPostgres, create_database
@@ -44,14 +45,14 @@ def assign(site: Site, to_epoch: int | None) -> None:
 
 
 def has_database(site: Site) -> bool:
-    return (site.home.database / "PG_VERSION").exists()
+    return strict_paths.exists(site.home.database / "PG_VERSION")
 
 
 def set_aside(site: Site, name: Path | None = None) -> Path | None:
     """Rename the data directory, if it holds anything, and return its new name."""
     _settle(site)
     data = site.home.database
-    if not data.is_dir():
+    if not strict_paths.is_dir(data):
         return None
     if not any(data.iterdir()):
         with suppress(OSError):
@@ -65,7 +66,7 @@ def _settle(site: Site) -> None:
     database_path.make_renamable(site.home.database_entry)
     clones.finish_swap(site)
     clones.discard_unused(site)
-    if clones.replaced(site).exists():
+    if strict_paths.exists(clones.replaced(site)):
         clones.replaced(site).rename(clones.dated(site.home.database))
 
 
@@ -73,7 +74,7 @@ def has_copy(site: Site, of_epoch: int) -> bool:
     """Whether this host has that epoch's database, even if a recovery was killed here."""
     if record := _replacement(site):
         former, former_epoch = record
-        if former is None or former.exists():
+        if former is None or strict_paths.exists(former):
             return former is not None and former_epoch == of_epoch
     # `carry_over` comes just before the next epoch is announced.
     return epoch(site) in (of_epoch, of_epoch + 1) and has_database(site)
@@ -90,7 +91,7 @@ def position(site: Site) -> tuple[int, int]:
     if not has_copy(site, roster.epoch):
         return wal.UNKNOWN
     former, _ = _replacement(site) or (None, None)
-    return wal.position(former if former and former.exists() else site.home.database)
+    return wal.position(former if former and strict_paths.exists(former) else site.home.database)
 
 
 def replace_database(site: Site, fill: Callable[[], None]) -> Path | None:
@@ -100,7 +101,7 @@ def replace_database(site: Site, fill: Callable[[], None]) -> Path | None:
     """
     _settle(site)
     data = site.home.database
-    former = clones.dated(data) if data.is_dir() and any(data.iterdir()) else None
+    former = clones.dated(data) if strict_paths.is_dir(data) and any(data.iterdir()) else None
     site.directory.mkdir(mode=0o711, exist_ok=True)
     record = {"former": former and former.name, "epoch": epoch(site)}
     replace_durably(site.directory / _REPLACING, json.dumps(record) + "\n")
@@ -122,7 +123,7 @@ def undo_replacement(site: Site) -> None:
     if (record := _replacement(site)) is None:
         return
     former, former_epoch = record
-    is_away = former is not None and former.exists()
+    is_away = former is not None and strict_paths.exists(former)
     if former is None or is_away or epoch(site) != former_epoch:
         EmbeddedPostgres(site.home.database, site.postgres_sockets).stop()
         set_aside(site)
@@ -192,7 +193,7 @@ def make_ready_to_start(site: Site) -> None:
     """Before each start of Patroni, which cannot continue a clone that was interrupted."""
     data = site.home.database
     # pg_basebackup writes the first of these files first, and the second last.
-    if (data / "backup_label").exists() and not (data / "global" / "pg_control").exists():
+    if strict_paths.exists(data / "backup_label") and not (data / "global" / "pg_control").exists():
         discard(site)
     account = privileges.server_account()
     for directory in (site.home.database, site.postgres_sockets):

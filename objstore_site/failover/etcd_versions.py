@@ -9,6 +9,7 @@ from collections.abc import Mapping
 from contextlib import suppress
 from pathlib import Path
 
+from objstore_core.base.io import strict_paths
 from objstore_core.base.io.files import replace_durably
 from objstore_site.embedded import programs
 from objstore_site.embedded.programs import Version
@@ -28,7 +29,7 @@ def choose(site: Site, view: View) -> Path:
         for host in roster.voters
         if host.name != site.name
     }
-    own = _recorded(site) if (site.etcd_data(roster) / "member").is_dir() else ()
+    own = _recorded(site) if strict_paths.is_dir(site.etcd_data(roster) / "member") else ()
     program = _program(own, others)
     replace_durably(site.directory / "etcd-version", programs.version_text(program) + "\n")
     return program

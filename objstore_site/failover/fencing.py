@@ -14,6 +14,7 @@ import aiohttp
 import psutil
 
 from objstore_core.base import clock
+from objstore_core.base.io import strict_paths
 from objstore_site.embedded.postgres import EmbeddedPostgres
 from objstore_site.failover.etcd import LEADER, PATRONI_CONFIG, Etcd, EtcdError
 from objstore_site.failover.guards import Patroni
@@ -108,7 +109,7 @@ class Fence:
             status = (data / "postmaster.pid").read_text().splitlines()[7].strip()
         except OSError, IndexError:
             return False
-        is_standby = (data / "standby.signal").exists()
+        is_standby = strict_paths.exists(data / "standby.signal")
         return status == "ready" and not is_standby and _postmaster(self._site) is not None
 
     def _stop(self) -> None:

@@ -8,6 +8,7 @@ from __future__ import annotations
 
 import psycopg
 
+from objstore_core.base.io import strict_paths
 from objstore_core.base.io.files import replace_durably
 from objstore_site.failover import clones, data_directory
 from objstore_site.failover.roster import Roster
@@ -64,7 +65,7 @@ class FormerCopy:
             [(was_absent,)] = primary.execute(_MISSED_THE_RECOVERY, [self._site.name])
         except psycopg.errors.UndefinedTable:  # a release without history marks
             return False
-        return bool(was_absent) or self._site.awaited_file.exists()
+        return bool(was_absent) or strict_paths.exists(self._site.awaited_file)
 
 
 def is_in_place(site: Site, roster: Roster) -> bool:
@@ -76,7 +77,9 @@ def _has_former_epoch(site: Site, roster: Roster) -> bool:
     if not roster.epoch or roster.anchor == site.name:
         return False
     # A host that has run etcd in this epoch may be needed to elect the primary.
-    return data_directory.epoch(site) != roster.epoch and not site.etcd_data(roster).exists()
+    return data_directory.epoch(site) != roster.epoch and not strict_paths.exists(
+        site.etcd_data(roster)
+    )
 
 
 def _exists(site: Site, roster: Roster) -> bool:

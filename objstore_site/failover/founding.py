@@ -7,6 +7,7 @@ from pathlib import Path
 import psycopg
 
 from objstore_core.base.config import Config
+from objstore_core.base.io import strict_paths
 from objstore_core.base.io.files import replace_durably
 from objstore_site.failover.reports import View, read_view
 from objstore_site.failover.selection import MEMBERS
@@ -30,7 +31,7 @@ def mark(home: Path) -> None:
 
 
 def is_marked(home: Path) -> bool:
-    return (home / FOUNDING_FILE).exists()
+    return strict_paths.exists(home / FOUNDING_FILE)
 
 
 def waiting_for(site: Site) -> str:

@@ -8,6 +8,7 @@ from urllib.parse import unquote
 from objstore_core.base import clock
 from objstore_core.base.config import Config
 from objstore_core.base.config import config as current_config
+from objstore_core.base.io import strict_paths
 from objstore_core.base.observability import metrics
 from objstore_site.failover.reports import (
     Health,
@@ -68,7 +69,7 @@ def measure(view: View) -> None:
 def _is_embedded(config: Config) -> bool:
     """The runner passes the embedded server's URL to its children as `DATABASE_URL` too."""
     home, url = Home(config.home), unquote(config.database.url)
-    return not url or (home.database.is_dir() and f"host={home.sockets()}/" in url)
+    return not url or (strict_paths.is_dir(home.database) and f"host={home.sockets()}/" in url)
 
 
 def _members(view: View) -> Members:

@@ -12,6 +12,7 @@ import psycopg
 from objstore_core.base import notices
 from objstore_core.base.config import config
 from objstore_core.base.db.damage import DatabaseDamaged
+from objstore_core.base.io import strict_paths
 from objstore_site.embedded import default_databases
 from objstore_site.home.directory import Home
 from storage_nodes.journal.checking import findings, pages
@@ -25,7 +26,7 @@ def main() -> None:
     django.setup()
     database = import_module("storage_nodes.journal.checking.database")
     signal = config().home / "run" / notices.DAMAGE_FILE
-    limit = None if signal.exists() else _SMALL_TABLE_BYTES
+    limit = None if strict_paths.exists(signal) else _SMALL_TABLE_BYTES
     try:
         with findings.recording(), database.connect() as connection:
             repairs = pages.verify(connection, max_table_bytes=limit)
@@ -43,7 +44,7 @@ def main() -> None:
 def _server_log() -> Path | None:
     """Under Patroni, PostgreSQL writes to Patroni's log, and its own describes a former server."""
     logs = (Home(config().home).logs / name for name in ("postgresql.log", "patroni.log"))
-    return max(filter(Path.exists, logs), key=lambda log: log.stat().st_mtime, default=None)
+    return max(filter(strict_paths.exists, logs), key=lambda log: log.stat().st_mtime, default=None)
 
 
 if __name__ == "__main__":

@@ -9,6 +9,7 @@ from contextlib import suppress
 from dataclasses import dataclass
 from time import monotonic
 
+from objstore_core.base.io import strict_paths
 from objstore_site.embedded.postgres import EmbeddedPostgres
 from objstore_site.failover import clones, damage_plan, pending_mark
 from objstore_site.failover.base_backup import CloneError, Source
@@ -81,7 +82,7 @@ class Recloner:
             self.is_cloning or damage_plan.may_replace(now.own, primary)
         )
         if state.is_primary or (state.is_streaming and not is_replaced):
-            if state.is_streaming and clones.replaced(self._site).exists():
+            if state.is_streaming and strict_paths.exists(clones.replaced(self._site)):
                 if not _is_caught_up(now):
                     return
                 kept = await asyncio.to_thread(clones.retire_replaced, self._site)
@@ -189,7 +190,7 @@ class Recloner:
         if not self._has_turn(now) or primary.profile.name != self._source:
             await self._give_up(now, "")
         elif self._copying is None:
-            self.wants_stop = self._has_clone = clones.verified(self._site).exists()
+            self.wants_stop = self._has_clone = strict_paths.exists(clones.verified(self._site))
             self._stalled.duration_s(False)
         elif self._copying.done():
             error, self._copying = self._copying.exception(), None
@@ -212,7 +213,10 @@ class Recloner:
             self._copying.cancel()
             await asyncio.gather(self._copying, return_exceptions=True)
             self._copying = None
-        if clones.unfinished(self._site).exists() or clones.verified(self._site).exists():
+        if (
+            strict_paths.exists(clones.unfinished(self._site))
+            or clones.verified(self._site).exists()
+        ):
             await asyncio.to_thread(clones.discard_unused, self._site)
         self.is_cloning = False
         if now.turn and self._has_turn(now):
@@ -225,7 +229,7 @@ class Recloner:
 def _keep_uncompared(site: Site) -> None:
     data = site.home.database
     if database_path.has_files(data) and not (
-        clones.is_kept(site) or clones.replaced(site).exists()
+        clones.is_kept(site) or strict_paths.exists(clones.replaced(site))
     ):
         pending_mark.write(site, pending_mark.unmergeable())
         clones.keep_after_swap(site)

@@ -19,6 +19,7 @@ from patroni.dcs import Leader, Member, slot_name_from_member_name
 from patroni.ha import Ha
 from patroni.postgresql.misc import PostgresqlState, parse_lsn
 
+from objstore_core.base.io import strict_paths
 from objstore_site.embedded import wal
 
 log = logging.getLogger("patroni.ha")
@@ -128,7 +129,9 @@ class RollbackGuard(Ha):
         server, sync = self.state_handler, self.cluster.sync
         if server.config._server_parameters.get("synchronous_standby_names"):
             return
-        if self.is_synchronous_mode() and not Path(server.data_dir, "standby.signal").exists():
+        if self.is_synchronous_mode() and not strict_paths.exists(
+            Path(server.data_dir, "standby.signal")
+        ):
             needed = len(sync.voters) - sync.quorum
             server.sync_handler.set_synchronous_standby_names(sync.voters, needed)
 
@@ -147,7 +150,7 @@ class RollbackGuard(Ha):
         data = Path(self.state_handler.data_dir)
         timeline, end = self._position(data)
         # If such a copy has diverged after all, Patroni rewinds it once it runs as a standby.
-        if not timeline and not (data / "standby.signal").exists():
+        if not timeline and not strict_paths.exists(data / "standby.signal"):
             timeline, end = self._end_of_last_checkpoint()
         history = self.cluster.history.lines if self.cluster.history else []
         if any(line[0] == timeline and line[1] > end for line in history):
@@ -157,14 +160,14 @@ class RollbackGuard(Ha):
     def _reason_to_stay_down(self, *, keeps_role: bool = False) -> str | None:
         cluster, server = self.cluster, self.state_handler
         data = Path(server.data_dir)
-        is_standby = (data / "standby.signal").exists()
+        is_standby = strict_paths.exists(data / "standby.signal")
         last_leader = cluster.sync.leader if cluster.is_unlocked() else cluster.leader_name
         starts_as_primary = keeps_role and not is_standby
         if starts_as_primary and not cluster.is_unlocked() and last_leader != server.name:
             return f"it would be a second primary beside {last_leader}"
         is_trusted = last_leader == server.name or starts_as_primary
         # A rewind or a clone leaves `backup_label`, and gets `standby.signal` only at its start.
-        if (is_standby or (data / "backup_label").exists()) and not is_trusted:
+        if (is_standby or strict_paths.exists(data / "backup_label")) and not is_trusted:
             return self._reason_not_to_vote(data) if is_standby else None
         exact = self._position(data)
         timeline, end = exact if exact != wal.UNKNOWN else self._end_of_last_checkpoint()
@@ -198,7 +201,7 @@ class RollbackGuard(Ha):
         if len(cluster.sync.voters) - len(silent) > cluster.sync.quorum or not silent:
             return None
         # Patroni asks again after crash recovery, which the wait has preceded.
-        if self._crash_recovery_started or self._override.exists():
+        if self._crash_recovery_started or strict_paths.exists(self._override):
             return None
         states = {one.name: one.state for one in others}
         # The copy of any other is missing, outdated or does not start.
@@ -211,7 +214,7 @@ class RollbackGuard(Ha):
     def _reason_not_to_vote(self, data: Path) -> str | None:
         """A standby that has lost commits which it confirmed would vote for one that lags."""
         cluster, name = self.cluster, self.state_handler.name
-        if name not in cluster.sync.voters or self._override.exists():
+        if name not in cluster.sync.voters or strict_paths.exists(self._override):
             return None
         # A lease can outlast its holder.
         leaders = [cluster.leader.member] if cluster.leader else []

@@ -16,6 +16,7 @@ from pathlib import Path
 import msgspec
 
 from objstore_core.base.errors import ConfigurationError, InvalidRequest
+from objstore_core.base.io import strict_paths
 from objstore_core.base.io.files import replace_durably
 from objstore_core.base.names import is_hex
 from objstore_site.failover import retired_passwords
@@ -110,7 +111,7 @@ def advance(home: Path, step: Step) -> None:
         retired_passwords.add(home, [fingerprint(former)])
         membership.write(home, replace(host, password=step.password))
     # They hold the former password.
-    for folder in (home / "nodes").glob(f"*/{invitations.FOLDER}"):
+    for folder in strict_paths.glob(home / "nodes", f"*/{invitations.FOLDER}"):
         shutil.rmtree(folder, ignore_errors=True)
     write(home, Rotation(former=former, new=step.password, stage=step.stage))
 

@@ -17,6 +17,7 @@ import psycopg
 import yaml
 
 from objstore_core.base.config import Config, environment
+from objstore_core.base.io import strict_paths
 from objstore_core.base.io.files import replace_durably
 from objstore_site.embedded import programs
 from objstore_site.embedded.postgres import EmbeddedPostgres, is_alive
@@ -309,7 +310,9 @@ class ClusterServers:
             self._make_way_for_clone()
         self._follow_etcd(view)
         # Not while Patroni may be rewinding or cloning the data directory.
-        if "patroni" not in self._children or (self.site.home.database / "postmaster.pid").exists():
+        if "patroni" not in self._children or strict_paths.exists(
+            self.site.home.database / "postmaster.pid"
+        ):
             strictness.enforce(self.site, is_on=not roster.anchor)
         self._follow_patroni(view)
         return self._follow_redis(roster)
@@ -340,20 +343,22 @@ class ClusterServers:
         if clones.needs_move(site):
             self._stop_database()
             database_path.make_renamable(site.home.database_entry)
-        elif clones.verified(site).exists():
+        elif strict_paths.exists(clones.verified(site)):
             self._stop_database()
             clones.swap_in(site)
 
     def _follow_etcd(self, view: View) -> None:
         roster = view.roster
         host, data = self.site.own_entry(roster), self.site.etcd_data(roster)
-        if self._is_etcd_damaged(view) and data.is_dir():
+        if self._is_etcd_damaged(view) and strict_paths.is_dir(data):
             self._stop_etcd()
             data.rename(data.with_name(f"{data.name}.damaged"))
         if not host.runs_etcd or data != self._etcd_data:
             self._stop_etcd()
         # The coordinator gives a voter that has lost its data a new seat.
-        has_forgotten = host.role is Role.VOTER and len(roster.voters) > 1 and not data.is_dir()
+        has_forgotten = (
+            host.role is Role.VOTER and len(roster.voters) > 1 and not strict_paths.is_dir(data)
+        )
         if not host.runs_etcd or has_forgotten:
             return
         if "etcd" in self._children:
@@ -362,7 +367,7 @@ class ClusterServers:
                 child.command = members.etcd_command(self.site, roster, Path(child.command[0]))
             return
         command = members.etcd_command(self.site, roster, etcd_versions.choose(self.site, view))
-        for former in set(data.parent.glob("*-*")) - {data}:
+        for former in set(strict_paths.glob(data.parent, "*-*")) - {data}:
             shutil.rmtree(former)
         data.parent.mkdir(mode=0o700, exist_ok=True)
         self._etcd_data = data

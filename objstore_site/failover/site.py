@@ -14,6 +14,7 @@ from psycopg.conninfo import make_conninfo
 
 from objstore_core.base.config import Config
 from objstore_core.base.errors import ConfigurationError
+from objstore_core.base.io import strict_paths
 from objstore_site.failover import roster as rosters
 from objstore_site.failover import rotation as rotations
 from objstore_site.failover.roster import Host, Profile, Roster
@@ -224,7 +225,7 @@ def replace_quickly(path: Path, content: bytes) -> None:
     try:
         _replace(path, content)
     except OSError as error:
-        if error.errno != errno.ENOSPC or not path.exists():
+        if error.errno != errno.ENOSPC or not strict_paths.exists(path):
             raise
         with path.open("r+b", buffering=0) as file:
             file.write(content.ljust(path.stat().st_size))

@@ -4,6 +4,7 @@ from __future__ import annotations
 
 from collections.abc import Mapping
 
+from objstore_core.base.io import strict_paths
 from objstore_site.failover import awaited_members, succession
 from objstore_site.failover.database import DatabaseState
 from objstore_site.failover.etcd import Entry, Etcd
@@ -22,7 +23,7 @@ class StartGuard:
 
     def holds_patroni(self, keys: Mapping[str, Entry], reports: Mapping[str, Report]) -> bool:
         name, data = self._site.name, self._site.home.database
-        is_standby = (data / "standby.signal").exists()
+        is_standby = strict_paths.exists(data / "standby.signal")
         if succession.would_lose_commits(name, keys, reports, is_standby=is_standby):
             return True
         return not self._has_database_run and (

@@ -17,6 +17,7 @@ from contextlib import suppress
 from enum import StrEnum
 from time import monotonic
 
+from objstore_core.base.io import strict_paths
 from objstore_core.base.io.files import replace_durably, sync_directory
 from objstore_core.base.isolation import python_command
 from objstore_site.failover import clones, pending_mark
@@ -70,15 +71,15 @@ class StrandedStandby:
     async def record(self, state: DatabaseState) -> None:
         """Keep the files up to date."""
         file, awaited = self._site.standby_file, self._site.awaited_file
-        if self._is_unresolved and not awaited.exists():
+        if self._is_unresolved and not strict_paths.exists(awaited):
             await asyncio.to_thread(replace_durably, awaited, "")
         elif self._is_unresolved is False and state.received_lsn:
             awaited.unlink(missing_ok=True)
-        if state.is_streaming and not file.exists():
+        if state.is_streaming and not strict_paths.exists(file):
             await asyncio.to_thread(replace_durably, file, "")
         elif state.is_primary:
             clones.unmark(self._site)  # every clone of it would have the mark
-            if file.exists():
+            if strict_paths.exists(file):
                 file.unlink()
                 await asyncio.to_thread(sync_directory, file.parent)
 
@@ -97,7 +98,7 @@ class StrandedStandby:
             self._compared = None if self.failure else self._comparing
             self._not_before = monotonic() + _RETRY_AFTER_S
         is_suspect = not (state.is_primary or state.is_streaming or own.damage) and own.wal_lsn > 0
-        is_suspect = is_suspect and (is_awaited or self._site.standby_file.exists())
+        is_suspect = is_suspect and (is_awaited or strict_paths.exists(self._site.standby_file))
         is_lost = self._silent.duration_s(not state.received_lsn) > _STARTS_WITHIN_S
         subject = (own.wal_lsn, primary.wal_timeline if primary else 0)
         self.awaits_comparison = is_suspect and not is_lost and subject != self._compared

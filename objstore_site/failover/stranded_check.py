@@ -18,6 +18,7 @@ from objstore_core.base.config import config
 from objstore_core.base.db import conninfo
 from objstore_core.base.db.conninfo import Connection
 from objstore_core.base.errors import StoreError
+from objstore_core.base.io import strict_paths
 from objstore_site.embedded import wal
 from objstore_site.embedded.postgres import USER, EmbeddedPostgres
 from objstore_site.failover import awaited_members, clones, pending_mark
@@ -93,7 +94,11 @@ def _connect_to_copy(sockets: Path) -> Connection:
 def _compare_standby(site: Site) -> str:
     changes = import_module(_CHANGES)
     with _connect_to_primary() as primary, _connect_to_copy(site.postgres_sockets) as standby:
-        origin = changes.Origin.STANDBY if site.standby_file.exists() else changes.Origin.PRIMARY
+        origin = (
+            changes.Origin.STANDBY
+            if strict_paths.exists(site.standby_file)
+            else changes.Origin.PRIMARY
+        )
         [(is_awaited,)] = primary.execute(_IS_AWAITED, [site.name, awaited_members.SETTING])
         try:
             difference = changes.compare(standby, primary, origin, is_awaited=bool(is_awaited))

@@ -15,6 +15,7 @@ from pathlib import Path
 
 from msgspec.structs import replace
 
+from objstore_core.base.io import strict_paths
 from objstore_site.embedded import wal
 from objstore_site.failover import strictness
 from objstore_site.failover.etcd import (
@@ -132,7 +133,7 @@ def lacks_recorded_wal(
         if own.wal_timeline != _timeline(keys):
             return own.wal_timeline < _timeline(keys)
         # A standby can take the lease without the last WAL, which no commit has waited for.
-        lsn = 0 if (data / "standby.signal").exists() else status.get("optime", 0)
+        lsn = 0 if strict_paths.exists(data / "standby.signal") else status.get("optime", 0)
     elif name in voters and (last not in reports or _is_furthest(last, reports)):
         lsn = status.get("slots", {}).get(_slot_name(name), 0)
     else:

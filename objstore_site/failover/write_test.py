@@ -12,6 +12,7 @@ from pathlib import Path
 from time import monotonic
 
 from objstore_core.base.errors import InvalidRequest
+from objstore_core.base.io import strict_paths
 from objstore_core.base.settings.sections import drive_reserve
 from objstore_site.failover.database import DatabaseState
 from objstore_site.failover.reports import CANNOT_PAUSE, FAILS, HANGS, IS_FULL
@@ -71,7 +72,11 @@ class WriteTest:
             for directory in {one.stat().st_dev: one for one in places}.values():
                 with suppress(PermissionError):  # the parent of a link's target may be anybody's
                     _write(directory / FILE)
-            disks = (one for one in (self._site.directory, data, data / "pg_wal") if one.exists())
+            disks = (
+                one
+                for one in (self._site.directory, data, data / "pg_wal")
+                if strict_paths.exists(one)
+            )
             room = min(map(self._room, disks))
         except FileNotFoundError:  # a clone is being swapped in
             return "", False

@@ -6,6 +6,7 @@ import shutil
 from contextlib import suppress
 from pathlib import Path
 
+from objstore_core.base.io import strict_paths
 from objstore_core.base.io.ballast import (
     FILE,
     SIZE_BYTES,
@@ -40,7 +41,7 @@ def adopt(home: Path, reserve_bytes: int | None) -> None:
     A store whose reserve is set to less, as a temporary one's is, gets it once the disk runs low.
     """
     with suppress(OSError):
-        if (home / FILE).exists():
+        if strict_paths.exists(home / FILE):
             return
         is_frugal = reserve_bytes is not None and reserve_bytes < SIZE_BYTES
         if not is_frugal or shutil.disk_usage(home).free < _LOW_BYTES:

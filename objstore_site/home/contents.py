@@ -8,6 +8,7 @@ from fnmatch import fnmatchcase
 from itertools import islice
 from pathlib import Path
 
+from objstore_core.base.io import strict_paths
 from objstore_core.base.names import RESERVED_BUCKETS, is_bucket_name
 from objstore_site.home import location, record
 from objstore_site.system.complaint import Complaint
@@ -47,7 +48,7 @@ def is_home(directory: Path) -> bool:
 def holds_store(directory: Path) -> bool:
     """Whether it is a home with a store's keys or drives, and not just a failed first start's."""
     try:
-        return any(any(directory.glob(sign)) for sign in _SIGNS_OF_A_STORE)
+        return any(any(strict_paths.glob(directory, sign)) for sign in _SIGNS_OF_A_STORE)
     except OSError:
         return False
 
@@ -100,7 +101,7 @@ def survey(
 def _subdirectories(directories: Sequence[Path], home: Path) -> Iterator[Path]:
     ours = home_entries(home)
     if not is_home(home):
-        ours = [entry for entry in ours if entry.is_symlink() or entry.is_mount()]
+        ours = [entry for entry in ours if strict_paths.is_symlink(entry) or entry.is_mount()]
     for directory in directories:
         for entry in _entries(directory):
             if os.path.isdir(entry) and entry not in ours and not home.is_relative_to(entry):

@@ -11,7 +11,7 @@ from collections.abc import Mapping
 from pathlib import Path
 
 from objstore_core.base.config import Config
-from objstore_core.base.io import damaged_files
+from objstore_core.base.io import damaged_files, strict_paths
 from objstore_core.base.io.files import create_durably, replace_durably
 from objstore_site.running import reachable
 
@@ -19,7 +19,7 @@ from objstore_site.running import reachable
 def make_secret_key(config: Config) -> None:
     """Django's own key, if no usable one exists: sessions of the console survive a restart."""
     file = config.console.secret_key_file
-    if not file.exists():
+    if not strict_paths.exists(file):
         create_durably(file, secrets.token_urlsafe(48) + "\n")
     elif not (damaged_files.read_text(file) or "").strip():
         damaged_files.renew(file, secrets.token_urlsafe(48) + "\n")

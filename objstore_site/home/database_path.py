@@ -11,7 +11,7 @@ import os
 import shutil
 from pathlib import Path
 
-from objstore_core.base.io import linux
+from objstore_core.base.io import linux, strict_paths
 from objstore_core.base.io.files import sync_directory as sync_directory
 from objstore_site.system.complaint import Complaint
 from storage_nodes.volumes import mounts
@@ -29,7 +29,7 @@ def locate(entry: Path) -> Path:
 
 def is_on_mount_point(entry: Path) -> bool:
     """Whether a database lies directly on a mount point."""
-    return (entry / _MARK).exists() and _is_mount(entry)
+    return strict_paths.exists(entry / _MARK) and _is_mount(entry)
 
 
 def make_renamable(entry: Path) -> None:
@@ -50,14 +50,16 @@ def make_renamable(entry: Path) -> None:
 
 def finish_move(entry: Path) -> None:
     """Complete a `make_renamable` that was interrupted."""
-    if (entry / _NESTED).is_dir():
+    if strict_paths.is_dir(entry / _NESTED):
         make_renamable(entry)
 
 
 def refuse_broken_link(entry: Path, *, may_create: bool = False) -> None:
     """With `may_create`, only the directory that holds the link's target must exist."""
     target = _followed(entry)
-    if entry.is_symlink() and not (target.parent if may_create else target).is_dir():
+    if strict_paths.is_symlink(entry) and not strict_paths.is_dir(
+        target.parent if may_create else target
+    ):
         raise Complaint(
             f"{entry} is a link to {target}, which does not exist. Mount that disk, or create the"
             " directory."
@@ -65,7 +67,7 @@ def refuse_broken_link(entry: Path, *, may_create: bool = False) -> None:
 
 
 def has_files(data: Path) -> bool:
-    return data.is_dir() and any(data.iterdir())
+    return strict_paths.is_dir(data) and any(data.iterdir())
 
 
 def exchange(one: Path, other: Path) -> None:
@@ -87,7 +89,7 @@ def finish_exchange(entry: Path) -> None:
     data = locate(entry)
     if not os.path.isdir(incoming := _incoming(data)):
         return
-    if (data / _MARK).exists():
+    if strict_paths.exists(data / _MARK):
         shutil.rmtree(incoming)  # it never replaced the database, and would become outdated
     else:
         incoming.rename(data)

@@ -12,6 +12,7 @@ from dataclasses import dataclass, field
 from pathlib import Path
 
 from objstore_core.base.config import Nodes
+from objstore_core.base.io import strict_paths
 from objstore_site import locks
 from objstore_site.home import ballast, database_path, sockets
 from objstore_site.running import forget_servers
@@ -85,7 +86,7 @@ class Home:
         except OSError as why:
             raise Complaint(f"The home {self.path} cannot be used: {why.strerror}.") from why
         free, needed = shutil.disk_usage(self.path).free, self.room_to_start
-        if self.credentials.exists() or (self.path / "drives.json").exists():
+        if strict_paths.exists(self.credentials) or (self.path / "drives.json").exists():
             needed = min(needed, ROOM_TO_RESTART)
         if free < needed:
             raise Complaint(

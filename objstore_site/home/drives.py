@@ -14,6 +14,7 @@ from pathlib import Path
 
 from objstore_core.base.config import Config
 from objstore_core.base.errors import ConfigurationError
+from objstore_core.base.io import strict_paths
 from objstore_site.home import location
 from storage_nodes.node import added_drives, named_drives, one_drive
 from storage_nodes.node.identity import IDENTITY
@@ -51,7 +52,7 @@ def node_drives(config: Config, number: int) -> list[Path]:
 
 def all_drives(home: Path, given: Sequence[Path] = ()) -> list[Path]:
     """The given or remembered paths, or else those in the home, and the added ones."""
-    paths = given or remembered_drives(home) or sorted(home.glob("drives/*/*"))
+    paths = given or remembered_drives(home) or sorted(strict_paths.glob(home, "drives/*/*"))
     return list(dict.fromkeys([*paths, *added_drives.of_home(home)]))
 
 
@@ -72,7 +73,11 @@ def validate_drives(home: Path, arguments: Sequence[str]) -> list[Path]:
     """The arguments as absolute paths. Raises `ConfigurationError` without changing anything."""
     paths = drive_paths(arguments)
     remembered = remembered_drives(home)
-    if paths and not remembered and any(home.glob(f"drives/node-*/drive-*/{IDENTITY}")):
+    if (
+        paths
+        and not remembered
+        and any(strict_paths.glob(home, f"drives/node-*/drive-*/{IDENTITY}"))
+    ):
         raise ConfigurationError(
             f"This store keeps its drives in {home / 'drives'}. Start it without drive paths, or"
             " choose another --home for a new store."

@@ -6,6 +6,7 @@ import os
 import shutil
 from pathlib import Path
 
+from objstore_core.base.io import strict_paths
 from objstore_site.home import database_path
 from objstore_site.system.privileges import Account
 
@@ -15,7 +16,7 @@ def give_tree(path: Path, account: Account) -> None:
 
     The top comes last, so its owner shows whether an earlier call finished.
     """
-    if path.is_dir() and not path.is_symlink():
+    if strict_paths.is_dir(path) and not strict_paths.is_symlink(path):
         for _, directories, files, parent in os.fwalk(path, topdown=False):
             for name in (*directories, *files):
                 os.chown(name, account.uid, account.gid, dir_fd=parent, follow_symlinks=False)

@@ -7,7 +7,7 @@ import os
 from collections.abc import Sequence
 from pathlib import Path
 
-from objstore_core.base.io import damaged_files
+from objstore_core.base.io import damaged_files, strict_paths
 from objstore_core.base.io.files import create_durably, replace_durably
 from objstore_site.home import location
 
@@ -16,7 +16,7 @@ FILE = "objstore-server.json"
 
 def create(home: Path, first_buckets: Sequence[str]) -> None:
     """Write the file unless it exists."""
-    if not (home / FILE).exists():
+    if not strict_paths.exists(home / FILE):
         content = {"version": 1, "first_buckets": list(first_buckets)}
         create_durably(home / FILE, json.dumps(content) + "\n")
 
@@ -40,7 +40,10 @@ def pending_buckets(home: Path) -> list[str]:
     One that is named like a directory of the home, such as `logs`, does not stay empty.
     """
     # Either suffices, so that the loss of one brings no deleted bucket back.
-    if any((home / "run" / f"{role}-address.json").exists() for role in ("console", "gateway")):
+    if any(
+        strict_paths.exists(home / "run" / f"{role}-address.json")
+        for role in ("console", "gateway")
+    ):
         return []
     stored = damaged_files.json_object(damaged_files.read_text(home / FILE))
     return list(stored.get("first_buckets", ()))

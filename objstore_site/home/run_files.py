@@ -6,6 +6,7 @@ import os
 from contextlib import suppress
 from pathlib import Path
 
+from objstore_core.base.io import strict_paths
 from objstore_core.base.io.damaged_files import READ_ERRORS, json_object, read_text
 from objstore_core.base.io.files import replace_durably
 from objstore_site.home import last_run
@@ -16,13 +17,15 @@ _RECORDS = (last_run.FILE, "run/servers.json", "run/*-address.json")
 
 def discard_damaged(home: Path) -> None:
     """For a locked home. A log whose last block is unreadable could not be appended to."""
-    for file in (one for pattern in _DISPOSABLE for one in (home / "run").glob(pattern)):
+    for file in (
+        one for pattern in _DISPOSABLE for one in strict_paths.glob(home / "run", pattern)
+    ):
         with suppress(OSError):
-            if file.is_file() and file.stat().st_size and read_text(file) == "":
+            if strict_paths.is_file(file) and file.stat().st_size and read_text(file) == "":
                 file.unlink()
-    for log in home.glob("logs/*.log"):
+    for log in strict_paths.glob(home, "logs/*.log"):
         with suppress(OSError):
-            if log.is_file() and _has_unreadable_end(log):
+            if strict_paths.is_file(log) and _has_unreadable_end(log):
                 log.replace(log.with_name(f"{log.name}.damaged"))
 
 
@@ -35,7 +38,7 @@ class RunRecords:
 
     def renew(self) -> None:
         """Remember the intact files, and write the others as they last were."""
-        found = (file for pattern in _RECORDS for file in self._home.glob(pattern))
+        found = (file for pattern in _RECORDS for file in strict_paths.glob(self._home, pattern))
         for file in {*found, *self._texts}:
             with suppress(OSError):
                 if (text := read_text(file)) and json_object(text):

@@ -17,6 +17,7 @@ from django.db import OperationalError
 
 from objstore_core.base.config import config
 from objstore_core.base.errors import InvalidRequest, StoreError
+from objstore_core.base.io import strict_paths
 from objstore_core.django_helpers.commands import ACTOR, Answer, NounCommand, Options
 from objstore_core.jobs.progress_bar import wait_with_progress
 from objstore_core.tenants import audit
@@ -190,7 +191,9 @@ def _rotate_after_removal(command: NounCommand, name: str) -> bool:
 
 def _what_a_removed_host_knows(site: Site | None, *, is_rotated: bool) -> str:
     keys = "the store's keys: wipe its home, or rotate them with `objstore keys --help`."
-    if config().home.joinpath(record.FILE).exists():  # `objstore server` has made this home
+    if strict_paths.exists(
+        config().home.joinpath(record.FILE)
+    ):  # `objstore server` has made this home
         keys += (
             " If the hosts are listed in their command, its secret lets the host in again. To shut"
             " it out, first restart all others with a new secret and root password, and only"
@@ -314,7 +317,7 @@ def _recover(options: Options) -> Answer:
 
 def _patronictl(options: Options) -> Answer:
     file = members.patroni_file(config())
-    if not (_site().membership.is_ha and file.exists()):
+    if not (_site().membership.is_ha and strict_paths.exists(file)):
         raise CommandError("Patroni does not run on this host.")
     program = "from patroni.ctl import ctl; ctl(prog_name='objstore cluster patronictl')"
     os.execv(

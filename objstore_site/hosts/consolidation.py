@@ -21,6 +21,7 @@ from buckets.models import Bucket
 from objects.models import Upload
 from objstore_core.base.config import config
 from objstore_core.base.errors import InvalidRequest, OperationAborted
+from objstore_core.base.io import strict_paths
 from objstore_core.base.io.files import sync_directory
 from objstore_core.django_helpers import statements
 from objstore_core.jobs.catalogue import REENCODE
@@ -202,7 +203,7 @@ def _delete_removed(home: Path, kept: Drive, say: Callable[[str], None]) -> None
         by_path[Path(drive.path).resolve()].append(drive)
     for path, former in by_path.items():
         is_unused = path.is_relative_to((home / "drives").resolve()) and path not in in_use
-        if not (is_unused and path.exists()):
+        if not (is_unused and strict_paths.exists(path)):
             continue
         if identity_at(path) in {one.uuid for one in former if one.drained_at}:
             _move_quarantine(path, [one.pk for one in former], kept)
@@ -214,7 +215,7 @@ def _delete_removed(home: Path, kept: Drive, say: Callable[[str], None]) -> None
                 path.rmdir()
         if not any(path.parent.iterdir()):
             path.parent.rmdir()
-    for state in home.glob("nodes/*/"):
+    for state in strict_paths.glob(home, "nodes/*/"):
         if paths := added_drives.read(state):
             added_drives.replace(state, [one for one in paths if one.resolve() in in_use])
     Node.objects.exclude(pk=kept.node_id).update(state=Node.State.DOWN)
@@ -223,7 +224,7 @@ def _delete_removed(home: Path, kept: Drive, say: Callable[[str], None]) -> None
 def _delete_drive(path: Path) -> None:
     """The identity goes last, so that the next run can finish an interrupted deletion."""
     for entry in path.iterdir():
-        if entry.is_dir() and not entry.is_symlink():
+        if strict_paths.is_dir(entry) and not strict_paths.is_symlink(entry):
             shutil.rmtree(entry)
         elif entry.name != IDENTITY:
             entry.unlink(missing_ok=True)
@@ -236,9 +237,11 @@ def _move_quarantine(root: Path, drive_ids: list[int], kept: Drive) -> None:
     rows = KeptShard.objects.filter(drive__in=drive_ids)
     folder = Path(kept.path, QUARANTINE)
     try:
-        files = {file: file.parent.name for file in root.glob(f"{QUARANTINE}/*/*")}
+        files = {file: file.parent.name for file in strict_paths.glob(root, f"{QUARANTINE}/*/*")}
         for row in rows:
-            if (root / row.path).exists():  # a linked file of the same name may have other bytes
+            if strict_paths.exists(
+                root / row.path
+            ):  # a linked file of the same name may have other bytes
                 files[root / row.path] = f"{row.reason}-in-place"
         for file, reason in files.items():
             target = folder / f"{reason}-drive-{max(drive_ids)}" / file.name

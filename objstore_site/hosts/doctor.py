@@ -13,6 +13,7 @@ from django.db.migrations.executor import MigrationExecutor
 from objstore_core.base import clock
 from objstore_core.base.config import Config
 from objstore_core.base.errors import CapabilityRefused, StoreError
+from objstore_core.base.io import strict_paths
 from objstore_core.base.version import VERSION
 from objstore_core.django_helpers import statements
 from objstore_core.kms import control
@@ -176,7 +177,7 @@ def _file_systems(config: Config) -> Iterator[Finding]:
         volumes.append(volume.describe(path))
         # A trial store keeps its drives in its home, on purpose.
         is_trial = path.is_relative_to(config.home.resolve() / "drives")
-        if not is_trial and path.is_dir() and system_disk.holds(path):
+        if not is_trial and strict_paths.is_dir(path) and system_disk.holds(path):
             yield Finding(
                 f"Drive {drive.pk} at {drive.path} is on the system disk.",
                 f"{system_disk.REMEDY} To move it, add the right disk and drain this drive.",

@@ -20,6 +20,7 @@ from msgspec.structs import replace as replace_fields
 
 from objstore_core.base.config import Config
 from objstore_core.base.errors import ConfigurationError
+from objstore_core.base.io import strict_paths
 from objstore_core.base.io.files import replace_durably
 from objstore_features.switching import folders
 from objstore_site.failover import members, rotation, urls
@@ -145,14 +146,17 @@ def join(
     if match is None or not 0 < int(match[3]) < 65536:
         raise ConfigurationError("That is not a token. Get one with `objstore cluster token`.")
     home, files, known = Home(config.home), key_files(config), membership.read(config.home)
-    is_interrupted = known is not None and known.node and not files["node"].exists()
+    is_interrupted = known is not None and known.node and not strict_paths.exists(files["node"])
     if not is_interrupted and (
-        known or has_files(home.database) or files["node"].exists() or files["master"].exists()
+        known
+        or has_files(home.database)
+        or strict_paths.exists(files["node"])
+        or files["master"].exists()
     ):
         raise ConfigurationError(f"{config.home} already belongs to a store. Use an empty --home.")
     paths, zone = validate_drives(config.home, drives), _zone(zone)
     for path in paths:
-        if not path.is_dir():
+        if not strict_paths.is_dir(path):
             raise ConfigurationError(
                 f"{path} is not a directory. Mount the disk there, or create it."
             )

@@ -8,6 +8,7 @@ from django.core.management.base import CommandError
 from django.db import connection
 
 from objstore_core.base.config import config
+from objstore_core.base.io import strict_paths
 from objstore_core.django_helpers.commands import ACTOR, Answer, NounCommand, Options
 from objstore_core.tenants import audit
 from objstore_site.embedded import programs
@@ -103,7 +104,11 @@ def _upgrade_postgresql(options: Options) -> Answer:
 
 def _fetch_minor_release(options: Options) -> Answer:
     mark, site = Home(config().home).database / "PG_VERSION", Site.of(config())
-    major = int(mark.read_text()) if mark.exists() else site and site.stored_roster().postgres_major
+    major = (
+        int(mark.read_text())
+        if strict_paths.exists(mark)
+        else site and site.stored_roster().postgres_major
+    )
     before, after = programs.update_postgresql(major or programs.POSTGRESQL)
     if options["json"]:
         return {"before": before, "version": after}

@@ -13,6 +13,7 @@ from django.contrib.auth.models import User
 from django.db import transaction
 
 from objstore_core.base.config import config
+from objstore_core.base.io import strict_paths
 from objstore_core.base.io.files import replace_durably
 from objstore_core.tenants import audit, tokens
 from objstore_core.tenants.models import ApiToken, Audit
@@ -27,7 +28,7 @@ _NAMES = ("access_key", "given_access_key", "admin_user")
 def restore(known: dict[str, str], sources_file: Path) -> dict[str, str]:
     """Complete the entries of `credentials.json`, and write the list of sources if it is lost."""
     record = last()
-    if record.get("identity_sources") and not sources_file.exists():
+    if record.get("identity_sources") and not strict_paths.exists(sources_file):
         replace_durably(sources_file, record["identity_sources"])
     recorded = {name: record[name] for name in _NAMES if name in record}
     revoked = record.get("revoked", "").split()  # by a removal, and therefore to be replaced
@@ -46,7 +47,9 @@ def save(known: dict[str, str], sources_file: Path, *, is_key_given: bool = Fals
     record, token = last(), tokens.find(known["api_token"])
     entry = {name: known[name] for name in _NAMES if name in known}
     entry["token_id"] = str(token.pk) if token else ""
-    entry["identity_sources"] = sources_file.read_text() if sources_file.exists() else ""
+    entry["identity_sources"] = (
+        sources_file.read_text() if strict_paths.exists(sources_file) else ""
+    )
     given = config().cluster
     entry |= {"host": membership.node_name(config().home), "tenant": given.tenant}
     entry |= {"generated_key": "", "generated_login": ""}

@@ -6,6 +6,7 @@ from collections.abc import Sequence
 from pathlib import Path
 
 from objstore_core.base.config import Config
+from objstore_core.base.io import strict_paths
 from objstore_core.base.io.damaged_files import json_object, read_text
 from objstore_site.keys import wrapping_key
 from storage_nodes.volumes import mounts
@@ -46,6 +47,6 @@ def doubt(key_file: Path, drives: Sequence[Path]) -> str:
         return f"{key_file} is on {own.kind}, which is not persistent"
     if point := mounts.missing_from_fstab(key_file):
         return f"{point} is not mounted"
-    if (marker := fetch_marker(key_file)).exists():
+    if strict_paths.exists(marker := fetch_marker(key_file)):
         return f"{key_file} may have been missing at a start (delete {marker} if it is persistent)"
     return ""

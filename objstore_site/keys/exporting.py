@@ -10,6 +10,7 @@ from pathlib import Path
 from objstore_core.base import clock, key_files, notices
 from objstore_core.base.config import Config
 from objstore_core.base.errors import ConfigurationError, InvalidArgument
+from objstore_core.base.io import strict_paths
 from objstore_core.base.io.files import create_durably, replace_durably
 from objstore_core.base.key_files import Kind, Phase
 from objstore_site.home.directory import Home
@@ -24,7 +25,7 @@ def export_keys(config: Config, target: Path, passphrase: str, *, overwrite: boo
     places = _places(config)
     if target.resolve() in {path.resolve() for path in places.values()}:
         raise InvalidArgument(f"{target} is one of the files to export. Choose another name.")
-    if target.exists() and not (overwrite and target.is_file()):
+    if strict_paths.exists(target) and not (overwrite and strict_paths.is_file(target)):
         raise InvalidArgument(f"{target} exists. Choose another name, or use --overwrite.")
     for name, kind in _KINDS.items():
         key_files.read(kind, places[name])
@@ -151,7 +152,7 @@ def _read(path: Path) -> str | None:
 def _write(path: Path, text: str) -> None:
     path = path.resolve()
     path.parent.mkdir(mode=0o700, parents=True, exist_ok=True)
-    replace_durably(path, text, like=path.stat() if path.exists() else None)
+    replace_durably(path, text, like=path.stat() if strict_paths.exists(path) else None)
 
 
 def _keep_copy(path: Path) -> Path:

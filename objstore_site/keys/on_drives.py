@@ -15,7 +15,7 @@ from pathlib import Path
 from objstore_core.base import key_files
 from objstore_core.base.config import Config
 from objstore_core.base.errors import BadFormat, ConfigurationError, InvalidArgument
-from objstore_core.base.io import damaged_files
+from objstore_core.base.io import damaged_files, strict_paths
 from objstore_core.base.io.files import create_durably, replace_durably
 from objstore_core.base.key_files import Kind
 from objstore_core.base.notices import Notice
@@ -50,7 +50,7 @@ def fetch(config: Config, drives: Sequence[Path], evidence: Evidence = no_eviden
     if not any(map(_read, drives)):
         return []
     copies = _copies(drives, _remembered_keys(config), _secret(config, is_new=False))
-    if not (copies or config.nodes.key_file.exists()):
+    if not (copies or strict_paths.exists(config.nodes.key_file)):
         raise ConfigurationError(
             "The keys on the drives cannot be opened: the secret is wrong, or they are damaged."
             " Start once with the root password or OBJSTORE_KEYS_PASSPHRASE_FILE that the store"
@@ -67,7 +67,7 @@ def fetch(config: Config, drives: Sequence[Path], evidence: Evidence = no_eviden
             continue
         try:
             path.resolve().parent.mkdir(mode=0o700, parents=True, exist_ok=True)
-            if path == config.crypto.master_key_file and not path.exists():
+            if path == config.crypto.master_key_file and not strict_paths.exists(path):
                 _mark_fetched(config, drives)
             damaged_files.renew(path, best)
             renewed.append(path)
@@ -156,15 +156,19 @@ def update(config: Config, drives: Sequence[Path], evidence: Evidence = no_evide
 
 def _is_django_key_revoked(config: Config) -> bool:
     """Deleting it alone asks for a new one. The hosts of a cluster must keep sharing theirs."""
-    is_missing = not config.console.secret_key_file.exists()
-    return is_missing and config.nodes.key_file.exists() and not membership.read(config.home)
+    is_missing = not strict_paths.exists(config.console.secret_key_file)
+    return (
+        is_missing
+        and strict_paths.exists(config.nodes.key_file)
+        and not membership.read(config.home)
+    )
 
 
 def _mark_fetched(config: Config, drives: Sequence[Path]) -> None:
     file = config.crypto.master_key_file
     marker = durability.fetch_marker(file)
     is_in_home = marker.is_relative_to(config.home.resolve())
-    if not (is_in_home or marker.exists() or _is_on_data_disk(config, file, drives)):
+    if not (is_in_home or strict_paths.exists(marker) or _is_on_data_disk(config, file, drives)):
         create_durably(marker, "")
 
 

@@ -19,6 +19,7 @@ from pathlib import Path
 
 from objstore_core.base.config import default_environment
 from objstore_core.base.install_hints import IMAGE_MARKER
+from objstore_core.base.io import strict_paths
 from objstore_site.embedded.programs import CHANNEL, FETCHED, PACKAGES, are_fetched, complete
 from objstore_site.system import temporary
 
@@ -36,7 +37,7 @@ def main(place: str, *packages: str) -> str:
     """Fetch, alone: who comes second waits and finds it done. Why it failed, or nothing."""
     directory = Path(place)
     if find_spec("rattler") is None and not are_fetched(directory, packages):
-        is_image = Path(sys.prefix, IMAGE_MARKER).exists()
+        is_image = strict_paths.exists(Path(sys.prefix, IMAGE_MARKER))
         return "this image cannot download programs" if is_image else "py-rattler is not installed"
     try:
         directory.parent.mkdir(parents=True, exist_ok=True)

@@ -7,6 +7,7 @@ from typing import TYPE_CHECKING
 
 from objstore_core.base import notices
 from objstore_core.base.config import Config
+from objstore_core.base.io import strict_paths
 from objstore_core.base.readiness_codes import ReadinessCode
 from objstore_site.home.drives import present_drives
 from objstore_site.home.run_files import RunRecords
@@ -63,7 +64,7 @@ class DiskFollower:
     def recover_if_outdated(self, cluster: ClusterServers | None) -> None:
         """A single host raises `RestartNeeded`, because its start does the recovery."""
         signal_file = self._config.home / "run" / notices.OUTDATED_FILE
-        if not signal_file.exists():
+        if not strict_paths.exists(signal_file):
             return
         if cluster is not None:
             if news := cluster.merge.follow(self._is_outdated):

@@ -16,6 +16,7 @@ from typing import TYPE_CHECKING
 from objstore_core.base import notices
 from objstore_core.base.config import Config
 from objstore_core.base.config import config as current_config
+from objstore_core.base.io import strict_paths
 from objstore_core.base.namespace import JOINED_FILE
 from objstore_core.base.readiness_codes import NotReady, ReadinessCode
 from objstore_core.base.tls import server_context
@@ -100,7 +101,7 @@ class Runner:
         supervisor = self._supervisor
         supervisor.listen_to_signals()
         self._take_home(given)
-        is_first_start = not self.home.credentials.exists()
+        is_first_start = not strict_paths.exists(self.home.credentials)
         try:
             supervisor.is_interruptible = True
             watcher = Watcher(self.config)  # first, to notice a disk that is mounted meanwhile
@@ -269,7 +270,11 @@ class Runner:
     def _open_cell_port(self) -> None:
         """Once a gateway has found that the store belongs to a namespace."""
         is_open = any(child.name == "cell" for child in self.children)
-        if not is_open and self.plan is not None and (self.home.run / JOINED_FILE).exists():
+        if (
+            not is_open
+            and self.plan is not None
+            and strict_paths.exists(self.home.run / JOINED_FILE)
+        ):
             self._supervisor.launch([self.plan.cell_port()])
             self.terminal.step("cell", f"started on port {self.config.cell_port}")
 

@@ -9,7 +9,7 @@ from typing import TYPE_CHECKING
 from objstore_core.base import notices
 from objstore_core.base.config import Config
 from objstore_core.base.db.damage import DatabaseDamaged
-from objstore_core.base.io import damaged_files
+from objstore_core.base.io import damaged_files, strict_paths
 from objstore_core.base.io.files import replace_durably
 from objstore_site.embedded.servers import LocalServers
 from objstore_site.home import credentials
@@ -246,7 +246,7 @@ class Start:
         plan = self._process_plan()
         self._preparation = Preparation(plan, self._terminal)
         plan.fork_server.load_servers(with_celery=not plan.is_direct)
-        if not plan.is_direct and not self._home.credentials.exists():
+        if not plan.is_direct and not strict_paths.exists(self._home.credentials):
             plan.fork_server.load_rest(wait=False)  # while the schema is created
         return self._preparation
 
@@ -266,6 +266,6 @@ class Start:
         if self.plan is None:
             self.plan = Plan(self._config, self._home, self._servers().addresses())
             self.plan.fork_server.begin()
-            if not self._home.credentials.exists():  # initdb leaves time for more
+            if not strict_paths.exists(self._home.credentials):  # initdb leaves time for more
                 self.plan.fork_server.load_servers(with_celery=False)
         return self.plan

@@ -14,6 +14,7 @@ from django.core.management.base import CommandError
 
 from objstore_core.base.config import Config
 from objstore_core.base.errors import StoreError
+from objstore_core.base.io import strict_paths
 from objstore_site.embedded import postgres_failure
 from objstore_site.home.directory import Home
 from objstore_site.keys.export_format import DerivedKey
@@ -141,7 +142,9 @@ class Actions:
         return drive_records.match(self._config, facts)
 
     def _hash_ahead(self, facts: Facts) -> None:
-        if not (facts.home.is_cluster_member or Home(facts.home.path).credentials.exists()):
+        if not (
+            facts.home.is_cluster_member or strict_paths.exists(Home(facts.home.path).credentials)
+        ):
             ahead.start(make_password, self._config.cluster.admin_password)
             if not facts.invocation.drives:  # the keys go onto drives in the home by default
                 ahead.start(DerivedKey.of, self._config.cluster.secret_key)

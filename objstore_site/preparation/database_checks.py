@@ -10,6 +10,7 @@ import psycopg
 from objstore_core.base import notices
 from objstore_core.base.db.conninfo import Connection
 from objstore_core.base.db.damage import DatabaseDamaged, is_suspicious
+from objstore_core.base.io import strict_paths
 from objstore_site.embedded import default_databases, postgres_failure
 from objstore_site.home.directory import Home
 from objstore_site.schema import newer_release
@@ -31,7 +32,7 @@ def check_pages(facts: Facts, say: Callable[[str], None]) -> Facts:
             newer_release.refuse(connection)
         if facts.can_replace_database:
             findings.raise_recorded(connection)
-        is_whole = signal.exists() or _is_small(connection)
+        is_whole = strict_paths.exists(signal) or _is_small(connection)
         limit = None if is_whole else SMALL_TABLE_BYTES
         for line in (repairs := pages.verify(connection, max_table_bytes=limit)):
             say(line)
@@ -39,7 +40,7 @@ def check_pages(facts: Facts, say: Callable[[str], None]) -> Facts:
             log = Home(facts.home.path).logs / "postgresql.log"
             default_databases.raise_known_damage(connection, log if facts.home.is_running else None)
         database.report_repairs(connection, repairs)
-        if facts.home.is_running and (repairs or signal.exists()):
+        if facts.home.is_running and (repairs or strict_paths.exists(signal)):
             # Writes may have trusted the index, and only the journal reveals an outdated row.
             connection.execute("SELECT metadata_suspect()")
         signal.unlink(missing_ok=True)
@@ -67,7 +68,7 @@ def _is_small(connection: Connection) -> bool:
 
 def _connect(facts: Facts) -> Connection:
     log = Home(facts.home.path).logs / "postgresql.log"
-    offset = log.stat().st_size if log.exists() else 0
+    offset = log.stat().st_size if strict_paths.exists(log) else 0
     try:
         return database.connect()
     except psycopg.Error as error:

@@ -12,6 +12,7 @@ from django.db.models.functions import Now
 from objstore_core.base import notices
 from objstore_core.base.config import Config
 from objstore_core.base.errors import ConfigurationError
+from objstore_core.base.io import strict_paths
 from objstore_core.jobs.models import Job
 from objstore_site.home import location, membership, record
 from objstore_site.home.directory import Home
@@ -96,7 +97,9 @@ def save(config: Config, certificates: str) -> None:
     last = location.newest([home.path, *drives])
     named = set(map(str, all_drives(home.path)))
     positions = {path: one for path, one in (last.drives if last else {}).items() if path in named}
-    added = {state.name: added_drives.read(state) for state in home.path.glob("nodes/*/")}
+    added = {
+        state.name: added_drives.read(state) for state in strict_paths.glob(home.path, "nodes/*/")
+    }
     database, redis = (
         "" if is_embedded(config, url) or membership.read(home.path) else location.server_id(url)
         for url in (config.database.url, config.redis.url)

@@ -9,6 +9,7 @@ from django.db import transaction
 
 from objstore_core.base.config import environment
 from objstore_core.base.errors import StoreError
+from objstore_core.base.io import strict_paths
 from objstore_core.base.io.files import replace_durably
 from objstore_core.tenants.iam.external import IdentitySource
 from objstore_features.identity import sources
@@ -22,7 +23,7 @@ def register(record: Path, tenant: str, actor: str) -> list[str]:
     as at MinIO, and one whose variables are back is enabled. A mere restart enables nothing.
     """
     wanted = identity.sources(variables.gather(environment()))
-    before = record.read_text().split() if record.exists() else []
+    before = record.read_text().split() if strict_paths.exists(record) else []
     present = IdentitySource.objects.all()
     gone = list(present.filter(name__in=before, enabled=True).exclude(name__in=list(wanted)))
     try:

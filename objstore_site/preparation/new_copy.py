@@ -5,6 +5,7 @@ from __future__ import annotations
 from objstore_core.base import notices
 from objstore_core.base.config import Config
 from objstore_core.base.errors import ConfigurationError
+from objstore_core.base.io import strict_paths
 from objstore_core.jobs import instance
 from objstore_site.preparation import host
 
@@ -12,7 +13,7 @@ from objstore_site.preparation import host
 def isolate(config: Config, *, actor: str) -> None:
     """Record it if the runner has found the original beside this home."""
     marker = config.home / notices.COPY_FILE
-    if not marker.exists():
+    if not strict_paths.exists(marker):
         return
     start = f"This store is a copy of the one in {marker.read_text()}"
     if not host.is_alone(config):

@@ -13,6 +13,7 @@ from django.db import transaction
 
 from objstore_core.base.config import Config
 from objstore_core.base.errors import InvalidRequest
+from objstore_core.base.io import strict_paths
 from objstore_site.failover.site import Site
 from objstore_site.home import location, membership
 from objstore_site.home.drives import node_count, node_drives, remember_drives, remembered_drives
@@ -113,7 +114,7 @@ def _follow_moved_drives(paths: Sequence[Path], config: Config) -> None:
     """If the other drives have new paths, the missing ones get the paths that are left."""
     rows = Drive.objects.filter(node__name=membership.node_name(config.home))
     rows = rows.exclude(state=Drive.State.REMOVED).order_by("pk")
-    if not paths or not rows.exists() or not config.nodes.key_file.exists():
+    if not paths or not rows.exists() or not strict_paths.exists(config.nodes.key_file):
         return
     found = dict(identities([*paths, *added_drives.of_home(config.home)], config))
     moved = {one.path: str(found[one.uuid]) for one in rows if one.uuid in found}
@@ -151,7 +152,11 @@ def _is_left_over(path: Path) -> bool:
     if os.path.exists(path / IDENTITY):
         return False
     states = Drive.objects.filter(path=str(path.absolute())).values_list("state", flat=True)
-    return set(states) == {Drive.State.REMOVED} and path.is_dir() and bool(volume.entries(path))
+    return (
+        set(states) == {Drive.State.REMOVED}
+        and strict_paths.is_dir(path)
+        and bool(volume.entries(path))
+    )
 
 
 def _paths_in_use(config: Config, but: str = Drive.State.REMOVED) -> set[Path]:

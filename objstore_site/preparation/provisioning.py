@@ -9,6 +9,7 @@ from pathlib import Path
 from buckets import extra_drives
 from buckets.default_policy import apply_setting, choose_while_unused, will_gain_redundancy
 from objstore_core.base.config import Config
+from objstore_core.base.io import strict_paths
 from objstore_core.base.namespace import JOINED_FILE
 from objstore_core.jobs import instance, trusted_clock
 from objstore_core.jobs.catalogue import OWNERSHIP
@@ -145,7 +146,7 @@ class Provisioning:
             minio_brokers.register(current.cluster.tenant, ACTOR)
             minio_webhooks.register(current.cluster.tenant, ACTOR)
         first_credentials.complete(current, known, access_key, secret_key)
-        if current.cluster.minio_identity or record.exists():
+        if current.cluster.minio_identity or strict_paths.exists(record):
             minio_identity = import_module("objstore_site.preparation.minio_identity")
             self._warn(minio_identity.register(record, current.cluster.tenant, ACTOR))
         if current.cluster.listed_as or membership.read(current.home):

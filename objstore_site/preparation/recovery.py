@@ -25,6 +25,7 @@ from objstore_core.base.config import Config
 from objstore_core.base.db import conninfo
 from objstore_core.base.db.conninfo import Connection
 from objstore_core.base.errors import BackupError, ConfigurationError, StoreError
+from objstore_core.base.io import strict_paths
 from objstore_core.base.wording import counted
 from objstore_features.backup import reconcile, scratch
 from objstore_features.events.recovery import restore_queue
@@ -78,7 +79,7 @@ class Recovery:
         If a merge leaves the database as it was, a notice says why.
         """
         data = self._home.database
-        for former in sorted(data.parent.glob(f"{data.name}.before-recovery-*")):
+        for former in sorted(strict_paths.glob(data.parent, f"{data.name}.before-recovery-*")):
             self._release(former, is_verified=False)
         {
             Step.REBUILD: self._rebuild_missing,
@@ -251,7 +252,7 @@ class Recovery:
             return None
         copy, data = database_files.sibling(self._home, "before-recovery"), self._home.database
         with suppress(BackupError, subprocess.CalledProcessError):
-            size_bytes = sum(file.lstat().st_size for file in data.rglob("*"))
+            size_bytes = sum(file.lstat().st_size for file in strict_paths.descendants(data))
             scratch.require_space(data, 2 * size_bytes, "a copy and the merge")
             subprocess.run(["cp", "-aLT", "--reflink=auto", data, copy], check=True)
             return copy

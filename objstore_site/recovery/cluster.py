@@ -15,6 +15,7 @@ import psycopg
 
 from objstore_core.base.config import environment
 from objstore_core.base.errors import BackupError, ConfigurationError, InvalidRequest, StoreError
+from objstore_core.base.io import strict_paths
 from objstore_core.base.isolation import python_command
 from objstore_features.backup import catalog, scratch
 from objstore_features.backup.destinations.opening import find_backups
@@ -196,9 +197,9 @@ def flush_journal(*, is_required: bool = False) -> None:
 def _copy_for_promotion(former: Path, data: Path) -> None:
     """The original stays as it is, so that a recovery that fails has changed nothing."""
     data, former = data.resolve(), former.resolve()
-    size_bytes = sum(file.lstat().st_size for file in former.rglob("*"))
+    size_bytes = sum(file.lstat().st_size for file in strict_paths.descendants(former))
     scratch.require_space(
-        data if data.exists() else data.parent, size_bytes, "a copy of the database"
+        data if strict_paths.exists(data) else data.parent, size_bytes, "a copy of the database"
     )
     done = subprocess.run(
         ["cp", "-aT", "--reflink=auto", former, data], capture_output=True, text=True, check=False

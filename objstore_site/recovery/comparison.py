@@ -9,6 +9,7 @@ from collections.abc import Sequence
 from contextlib import suppress
 
 from objstore_core.base.db.conninfo import Connection
+from objstore_core.base.io import strict_paths
 from storage_nodes.formats.shard_name import ShardName
 from storage_nodes.journal.format import Place
 from storage_nodes.journal.rebuild import history, new_history
@@ -110,7 +111,7 @@ def _has_earlier_files(directories: Sequence[Directory], name: ShardName) -> boo
     own = f"{name.segment.hex}.{name.epoch}."
     for directory in directories:
         with suppress(OSError):
-            found = directory.file(name).parent.glob(f"{name.segment.hex}.*")
+            found = strict_paths.glob(directory.file(name).parent, f"{name.segment.hex}.*")
             if any(not file.name.startswith(own) for file in found):
                 return True
     return False
@@ -118,6 +119,6 @@ def _has_earlier_files(directories: Sequence[Directory], name: ShardName) -> boo
 
 def _may_exist(directory: Directory, name: ShardName) -> bool:
     try:
-        return directory.file(name).exists()
+        return strict_paths.exists(directory.file(name))
     except OSError:
         return True

@@ -16,6 +16,7 @@ from django.db import Error, connection
 from objstore_core.base import clock
 from objstore_core.base.config import config, inherited_environment
 from objstore_core.base.errors import OperationAborted
+from objstore_core.base.io import strict_paths
 from objstore_core.base.io.files import replace_durably
 from objstore_core.base.version import COPY_HOLDS
 from objstore_core.django_helpers import statements
@@ -69,7 +70,7 @@ class Holder:
         return child.returncode if child.returncode >= 0 else 128 - child.returncode
 
     def _take_effect(self) -> None:
-        if Home(config().home).database.exists():
+        if strict_paths.exists(Home(config().home).database):
             replace_durably(_held_file(), f"{int(clock.timestamp())}\n")
         began = clock.monotonic()
         # Twice, since a claim or a permission from just before the hold may be on its way.

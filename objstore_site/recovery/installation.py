@@ -10,6 +10,7 @@ from collections.abc import Callable
 from pathlib import Path
 
 from objstore_core.base.errors import BackupUnavailable
+from objstore_core.base.io import strict_paths
 from objstore_site.embedded import programs
 from objstore_site.system import privileges
 
@@ -27,7 +28,7 @@ class LocalInstallation:
     def hand_over(self, path: Path) -> None:
         account = privileges.server_account()
         if account is not None:
-            for each in (path, *path.rglob("*")):
+            for each in (path, *strict_paths.descendants(path)):
                 os.lchown(each, account.uid, account.gid)
 
     def as_client(self) -> Callable[[], None]:

@@ -23,6 +23,7 @@ from objstore_core.base.config import Database
 from objstore_core.base.db import conninfo
 from objstore_core.base.db.conninfo import Connection
 from objstore_core.base.errors import BackupError, ConfigurationError
+from objstore_core.base.io import strict_paths
 from objstore_core.base.io.files import replace_durably
 from objstore_site.embedded.postgres import EmbeddedPostgres
 from objstore_site.home import database_path
@@ -196,7 +197,7 @@ def embedded(data: Path) -> Iterator[Connection]:
     """The database of a locked home in which no server runs, started on a private socket."""
     if not os.path.exists(data / "PG_VERSION"):
         raise _Unusable("it is missing")
-    if any((data / f"{kind}.signal").exists() for kind in ("standby", "recovery")):
+    if any(strict_paths.exists(data / f"{kind}.signal") for kind in ("standby", "recovery")):
         raise _Unusable("it is a standby or an unfinished restore")
     with tempfile.TemporaryDirectory(prefix="objstore-restore-") as work:
         server = EmbeddedPostgres(data, Path(work), log=Path(work, "log"), settings=_SETTINGS)

@@ -13,6 +13,7 @@ from objstore_core.base import clock
 from objstore_core.base.config import config
 from objstore_core.base.db.conninfo import Connection
 from objstore_core.base.errors import BackupError
+from objstore_core.base.io import strict_paths
 from objstore_core.django_helpers.commands import ACTOR
 from objstore_features.backup import catalog, reconcile
 from objstore_features.backup.catalog import time_text
@@ -153,7 +154,7 @@ def _reconcile(
 
 
 def _keep_old(result: Restored) -> None:
-    if (data := result.data_directory).exists():
+    if strict_paths.exists(data := result.data_directory):
         stamp = clock.now().strftime("%Y%m%dT%H%M%S")
         result.old_data_directory = data.rename(f"{data}.before-restore-{stamp}")
 
@@ -186,7 +187,7 @@ def lock_stopped_home() -> Path:
 
 def refuse_other_owner(path: Path) -> None:
     """Under sudo, a command would write files that the store's own account cannot read."""
-    if os.geteuid() != 0 or not path.exists() or (owner := path.stat().st_uid) == 0:
+    if os.geteuid() != 0 or not strict_paths.exists(path) or (owner := path.stat().st_uid) == 0:
         return
     account = privileges.server_account()
     if account is None or owner != account.uid:

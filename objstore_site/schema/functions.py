@@ -18,6 +18,7 @@ from django.db import ProgrammingError, connection, transaction
 from django.db.backends.utils import CursorWrapper
 
 from objstore_core.base.db.conninfo import Connection
+from objstore_core.base.io import strict_paths
 from objstore_core.base.version import VERSION
 from storage_nodes.journal import registry, triggers
 
@@ -82,7 +83,7 @@ def are_installed_in(other: Connection) -> bool:
 
 def _files() -> list[Path]:
     folders = [Path(app.path) / "sql" for app in apps.get_app_configs()]
-    return [file for folder in folders for file in sorted(folder.glob("*.sql"))]
+    return [file for folder in folders for file in sorted(strict_paths.glob(folder, "*.sql"))]
 
 
 def _version() -> str:

@@ -8,6 +8,7 @@ from django.apps import apps
 
 from objstore_core.base.db.conninfo import Connection
 from objstore_core.base.errors import ConfigurationError
+from objstore_core.base.io import strict_paths
 from objstore_core.base.isolation import PACKAGES
 from objstore_core.base.version import VERSION
 
@@ -28,7 +29,9 @@ def refuse(connection: Connection) -> None:
         connection.execute("SELECT app, name FROM django_migrations") if has_migrations else ()
     )
     for label, name in applied:
-        if label in own and not any(Path(own[label].path, "migrations").glob(f"{name}.py*")):
+        if label in own and not any(
+            strict_paths.glob(Path(own[label].path, "migrations"), f"{name}.py*")
+        ):
             raise _refusal(f"it has the migration {label}.{name}")
 
 

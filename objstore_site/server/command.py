@@ -24,6 +24,7 @@ from objstore_core.base.config import (
     preview_home,
 )
 from objstore_core.base.errors import ConfigurationError
+from objstore_core.base.io import strict_paths
 from objstore_core.base.settings.flags import read_flags
 from objstore_core.base.settings.sources import CONFIG_VARIABLE, RawValue
 from objstore_core.base.settings.values import path_text
@@ -158,7 +159,9 @@ def _configure(
         enter_volume(home, responsive)
         require_plan(gather(config(), invocation))
     # Drives without their home are no new store: with its keys back, it may need DATABASE_URL.
-    is_home_lost = directories.any_formatted(responsive) and not config().nodes.key_file.exists()
+    is_home_lost = directories.any_formatted(responsive) and not strict_paths.exists(
+        config().nodes.key_file
+    )
     is_home_lost = is_home_lost and not (recorded and recorded.ignores_variables)
     volume.prepare(Home(home), buckets, is_filtered=is_filtered and not is_home_lost)
     switch.save(home)
@@ -368,7 +371,8 @@ def _has_no_files(directory: Path) -> bool:
         return set(os.listdir(directory)) <= {"CAs", "lost+found"}
     except FileNotFoundError:  # a broken link means that certificates were expected
         return not any(
-            path.is_symlink() and not path.exists() for path in (directory, *directory.parents)
+            strict_paths.is_symlink(path) and not strict_paths.exists(path)
+            for path in (directory, *directory.parents)
         )
     except OSError:
         return False

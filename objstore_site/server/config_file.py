@@ -6,6 +6,7 @@ import argparse
 from pathlib import Path
 from typing import Any
 
+from objstore_core.base.io import strict_paths
 from objstore_core.base.settings.file import MAX_SIZE_BYTES
 from objstore_site.system.complaint import Complaint
 
@@ -14,7 +15,7 @@ _CREDENTIALS = {"rootUser": "MINIO_ROOT_USER", "rootPassword": "MINIO_ROOT_PASSW
 
 def read(path: str) -> dict[str, Any] | None:
     """None unless it is a readable file in MinIO's format. A pipe is left unread."""
-    if not Path(path).is_file():
+    if not strict_paths.is_file(Path(path)):
         return None
     import yaml  # noqa: PLC0415
 

@@ -15,6 +15,7 @@ from pathlib import Path
 
 from objstore_core.base.config import change_environment, environment, preview
 from objstore_core.base.errors import ConfigurationError
+from objstore_core.base.io import strict_paths
 from objstore_core.base.settings.flags import read_flags
 from objstore_core.base.settings.values import path_text
 from objstore_features.switching import folders
@@ -72,7 +73,9 @@ def _enter_volume(home: Path, drives: Sequence[Path]) -> None:
     if os.geteuid() != 0:
         return
     paths = {name: Path(text) for name in _MOUNTED if (text := environment().get(name))}
-    mounted = {name: path.read_bytes() for name, path in paths.items() if path.is_file()}
+    mounted = {
+        name: path.read_bytes() for name, path in paths.items() if strict_paths.is_file(path)
+    }
     account = container_user.account_for(home)
     container_user.hand_over(home, drives, account)
     if folders.state_in(home) is folders.State.CONVERTING:
@@ -93,7 +96,9 @@ def _use_copy(variable: str, original: Path, content: bytes) -> None:
 
 def _follow_server() -> None:
     """Commands act on the store that `server` runs in this container, unless told otherwise."""
-    if environment().get("OBJSTORE_HOME") == str(IMAGE_HOME) and _home_link().is_symlink():
+    if environment().get("OBJSTORE_HOME") == str(IMAGE_HOME) and strict_paths.is_symlink(
+        _home_link()
+    ):
         change_environment({"OBJSTORE_HOME": path_text(_home_link().readlink())})
 
 

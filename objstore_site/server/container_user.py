@@ -9,6 +9,7 @@ from collections.abc import Sequence
 from contextlib import suppress
 from pathlib import Path
 
+from objstore_core.base.io import strict_paths
 from objstore_core.base.names import is_bucket_name
 from objstore_site.home import contents, ownership
 from objstore_site.system.complaint import Complaint
@@ -36,8 +37,8 @@ def hand_over(home: Path, drives: Sequence[Path], account: Account) -> None:
             directory.mkdir(parents=True, exist_ok=True)
             if not directory.stat().st_mode & stat.S_IWOTH and directory != Path("/"):
                 os.chown(directory, account.uid, -1)
-    inner = (*home.glob("keys/*"), *home.glob("drives/node-*"))
-    nested = [path for path in inner if not path.parent.is_symlink()]
+    inner = (*strict_paths.glob(home, "keys/*"), *home.glob("drives/node-*"))
+    nested = [path for path in inner if not strict_paths.is_symlink(path.parent)]
     for path in (*contents.home_entries(home), *nested, *drives):
         with suppress(OSError):
             if path.lstat().st_uid != account.uid:

@@ -18,6 +18,7 @@ from typing import Any
 
 from objstore_core.base import clock
 from objstore_core.base.config import config
+from objstore_core.base.io import strict_paths
 from objstore_core.base.io.files import sync_directory
 from objstore_core.base.settings.sections import drive_reserve
 from objstore_core.base.settings.sources import RawValue
@@ -119,7 +120,7 @@ def _homes(given: Path | None, directories: Sequence[Path]) -> list[Path]:
 
 def _smaller_reserves(drives: Sequence[Path]) -> dict[str, RawValue]:
     """On a small disk, the usual reserve would take the room that the conversion works in."""
-    disks = [shutil.disk_usage(one) for one in probe.responsive(drives) if one.exists()]
+    disks = [shutil.disk_usage(one) for one in probe.responsive(drives) if strict_paths.exists(one)]
     usual = partial(drive_reserve, fraction=config().nodes.reserve_fraction, reserve_bytes=None)
     short = [one.total for one in disks if one.free < 2 * usual(one.total) + _LEAST_RESERVE]
     if not short:
@@ -152,8 +153,8 @@ def _set_aside(marked: Sequence[Path], homes: Sequence[Path], *, has_others: boo
             " home and database, and without other drives."
         )
     name = f"{HIDDEN}-before-{clock.now():%Y%m%dT%H%M%SZ}"
-    for drive in sorted(marked, key=lambda one: (one / HIDDEN / contents.HOME).exists()):
-        if (drive / HIDDEN).exists():
+    for drive in sorted(marked, key=lambda one: strict_paths.exists(one / HIDDEN / contents.HOME)):
+        if strict_paths.exists(drive / HIDDEN):
             (drive / HIDDEN).rename(drive / name)
             sync_directory(drive)
             sys.stdout.write(f"The former store is kept in {drive / name}.\n")

@@ -13,6 +13,7 @@ from contextlib import suppress
 from itertools import islice
 from pathlib import Path
 
+from objstore_core.base.io import strict_paths
 from objstore_site.home import contents, location
 from objstore_site.home.location import Location
 from objstore_site.startup.drive_survey import takes_further_drives
@@ -44,7 +45,7 @@ def drives_in(directory: Path, homes: Sequence[Path]) -> list[Path]:
 def record_of_grown_home(directories: Sequence[Path], usable: Sequence[Path]) -> Location | None:
     """The record of a home among the directories, if the others have or can get its drives."""
     for home in filter(contents.holds_store, usable if len(directories) > 1 else ()):
-        inner = probe.responsive(home.glob(location.INNER_DRIVE))
+        inner = probe.responsive(strict_paths.glob(home, location.INNER_DRIVE))
         if recorded := location.newest([home, *inner]):
             expected = {former_drive(one, recorded) for one in directories if one != home}
             if expected <= set(recorded.outer_drives()) or takes_further_drives(home):

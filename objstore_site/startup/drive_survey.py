@@ -11,6 +11,7 @@ from importlib import import_module
 from pathlib import Path
 
 from objstore_core.base.config import Config
+from objstore_core.base.io import strict_paths
 from objstore_features.switching.folders import HIDDEN
 from objstore_site.home import contents, location, membership
 from objstore_site.home.location import Location
@@ -77,7 +78,7 @@ def further(config: Config, given: Sequence[Path]) -> tuple[Path, ...]:
         and not (recorded and str(path) in recorded.drives)
         # An interrupted start may have formatted it.
         and location.cluster_of(path / IDENTITY) in (None, own)
-        and not (os.path.exists(path / location.FILE) or any(path.glob("journal/*")))
+        and not (os.path.exists(path / location.FILE) or any(strict_paths.glob(path, "journal/*")))
     )
 
 
@@ -166,12 +167,14 @@ def _paths(
     if not own:
         is_new_home = recorded is not None and location.read(home) is None
         lost = recorded.inner_drives().values() if recorded and is_new_home else ()
-        own = sorted({*home.glob(location.INNER_DRIVE), *(home / path for path in lost)})
+        own = sorted(
+            {*strict_paths.glob(home, location.INNER_DRIVE), *(home / path for path in lost)}
+        )
     return list(dict.fromkeys([*own, *layouts.added_paths(layout)]))
 
 
 def _has_inner_drives(home: Path, layout: Layout, recorded: Location | None) -> bool:
-    has_any = any(home.glob(f"{location.INNER_DRIVE}/{IDENTITY}"))
+    has_any = any(strict_paths.glob(home, f"{location.INNER_DRIVE}/{IDENTITY}"))
     return not layout.named and (has_any or bool(recorded and recorded.inner_drives()))
 
 
@@ -198,7 +201,7 @@ def _drives_of(store: str | None, paths: Sequence[Path]) -> list[Path]:
 def _present(path: Path) -> DriveFacts:
     has_journal = False
     with suppress(OSError):
-        has_journal = any(path.glob("journal/*"))
+        has_journal = any(strict_paths.glob(path, "journal/*"))
     return DriveFacts(
         path=path,
         state=DriveState.PRESENT,

@@ -10,6 +10,7 @@ from pathlib import Path
 
 from objstore_core.base import clock
 from objstore_core.base.config import Config
+from objstore_core.base.io import strict_paths
 from objstore_site.home import contents, location, membership
 from objstore_site.home.directory import Home
 from objstore_site.home.location import Location
@@ -104,7 +105,7 @@ def _database(config: Config, recorded: Location | None) -> DatabaseFacts:
     return replace(
         found,
         exists=os.path.exists(data / "PG_VERSION") or database_files.is_incomplete(data),
-        has_predecessor=any(home.path.glob("postgresql.*")),
+        has_predecessor=any(strict_paths.glob(home.path, "postgresql.*")),
         live_copy=database_files.live_copy(home),
         damage="Its file PG_VERSION is missing." if database_files.is_incomplete(data) else "",
     )

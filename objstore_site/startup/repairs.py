@@ -8,6 +8,7 @@ from collections.abc import Sequence
 from contextlib import suppress
 from pathlib import Path
 
+from objstore_core.base.io import strict_paths
 from objstore_site.embedded.postgres_lock import DataDirectoryLock
 from objstore_site.home import ownership
 from objstore_site.home.contents import KEYS_FILE
@@ -44,7 +45,12 @@ def repair(home: Home, drives: Sequence[Path]) -> None:
 
 def close_secrets(home: Home) -> None:
     """Take the keys, credentials and logs away from users outside their group."""
-    for secret in (home.path / "keys", *home.path.glob("keys/*"), home.credentials, home.logs):
+    for secret in (
+        home.path / "keys",
+        *strict_paths.glob(home.path, "keys/*"),
+        home.credentials,
+        home.logs,
+    ):
         _revoke(secret, stat.S_IRWXO)
     _revoke(home.run, stat.S_IWOTH)
 
@@ -52,7 +58,7 @@ def close_secrets(home: Home) -> None:
 def hand_over_database(home: Home) -> None:
     """Root may start a volume that another user ran before."""
     data = home.database
-    if os.geteuid() != 0 or not data.is_dir():
+    if os.geteuid() != 0 or not strict_paths.is_dir(data):
         return
     account = privileges.server_account()
     if account is None or all(one.lstat().st_uid == account.uid for one in _samples(data)):
@@ -63,11 +69,11 @@ def hand_over_database(home: Home) -> None:
 
 def _samples(data: Path) -> list[Path]:
     """A restore into the existing directory changes the owner of the files only."""
-    return [data, *data.glob("global/pg_control")]
+    return [data, *strict_paths.glob(data, "global/pg_control")]
 
 
 def _revoke(path: Path, bits: int) -> None:
     # Keys may be mounted read-only or belong to another user; `objstore doctor` reports those.
     with suppress(OSError):
-        if not path.is_symlink() and (mode := stat.S_IMODE(path.stat().st_mode)) & bits:
+        if not strict_paths.is_symlink(path) and (mode := stat.S_IMODE(path.stat().st_mode)) & bits:
             path.chmod(mode & ~bits)

@@ -9,6 +9,7 @@ from pathlib import Path
 from time import monotonic
 
 from objstore_core.base.config import Config
+from objstore_core.base.io import strict_paths
 from objstore_site.home import location
 from objstore_site.startup.planning import StartPlan
 from storage_nodes.node.disk import OwnedFd
@@ -71,7 +72,7 @@ class Watcher:
 
     def _modified(self) -> dict[Path, int]:
         times = {}
-        for file in (*self._files, *self._home.glob("nodes/*/added-drives.json")):
+        for file in (*self._files, *strict_paths.glob(self._home, "nodes/*/added-drives.json")):
             with suppress(OSError):
                 times[file] = file.stat().st_mtime_ns
         return times

@@ -19,6 +19,7 @@ from pathlib import Path
 from time import monotonic
 
 from objstore_core.base import backoff
+from objstore_core.base.io import strict_paths
 from objstore_site.supervision.fork_server import Forked
 from objstore_site.supervision.interpreter import Process, Starter
 
@@ -78,9 +79,9 @@ class Child:
 
     def start(self) -> None:
         """Start it, its output to its log."""
-        if self.log.exists() and self.log.stat().st_size > LOG_KEPT:
+        if strict_paths.exists(self.log) and self.log.stat().st_size > LOG_KEPT:
             self.log.replace(self.log.with_suffix(".log.1"))
-        if not self.log.exists():  # a new modification time would wake the disk
+        if not strict_paths.exists(self.log):  # a new modification time would wake the disk
             self.log.touch()
         self.log_offset = self.log.stat().st_size
         self.process = self.starter.start(self.command, self.log)

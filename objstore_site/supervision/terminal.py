@@ -12,6 +12,7 @@ from time import monotonic
 
 from objstore_core.base import pasteable
 from objstore_core.base.config import Config
+from objstore_core.base.io import strict_paths
 from objstore_site.running import reachable
 from objstore_site.system.installation import REPOSITORY
 
@@ -126,4 +127,4 @@ def _program(name: str, otherwise: str) -> str:
     own = Path(sys.executable).with_name(name)
     if (found := shutil.which(name)) and Path(found) != own:
         return name
-    return shlex.quote(str(own)) if own.exists() else otherwise
+    return shlex.quote(str(own)) if strict_paths.exists(own) else otherwise

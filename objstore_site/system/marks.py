@@ -10,6 +10,8 @@ from pathlib import Path
 
 import psutil
 
+from objstore_core.base.io import strict_paths
+
 MARK = "STARTED_BY_STORE_RUNNER_OF"
 
 
@@ -48,7 +50,7 @@ def _shares(process: psutil.Process, home: Path) -> bool:
     try:
         return home.samefile(f"/proc/{process.pid}/root{home.absolute()}")
     except FileNotFoundError:
-        return not home.exists()
+        return not strict_paths.exists(home)
 
 
 def _title(process: psutil.Process) -> str:

@@ -18,6 +18,7 @@ from django.db.models.functions import Now
 
 from objstore_core.base import clock
 from objstore_core.base.config import config
+from objstore_core.base.io import strict_paths
 from objstore_core.base.observability import metrics
 from objstore_core.base.settings.sections import drive_reserve
 from objstore_core.django_helpers import statements
@@ -101,9 +102,9 @@ class Watcher:
 def measure_here(*, was_full: bool = False) -> Measurement | None:
     """None unless this host runs an embedded server."""
     data = config().home / "postgresql"
-    if (data / "data" / "postmaster.pid").exists():
+    if strict_paths.exists(data / "data" / "postmaster.pid"):
         data /= "data"  # on a mount point
-    if not (data / "postmaster.pid").exists():
+    if not strict_paths.exists(data / "postmaster.pid"):
         return None
     # The WAL may be linked to another file system.
     disks = [_measure(data, path, was_full) for path in (data, data / "pg_wal")]
@@ -166,7 +167,7 @@ def _measure(data: Path, path: Path, was_full: bool) -> Measurement:
         state = DatabaseDisk.OK
     return Measurement(
         name=f"{socket.gethostname()}:{path}",
-        is_standby=(data / "standby.signal").exists(),
+        is_standby=strict_paths.exists(data / "standby.signal"),
         size_bytes=usage.total,
         free_bytes=usage.free,
         state=state,

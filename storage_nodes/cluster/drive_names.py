@@ -8,6 +8,7 @@ from uuid import UUID
 
 from objstore_core.base.config import config
 from objstore_core.base.errors import InvalidArgument
+from objstore_core.base.io import strict_paths
 from storage_nodes.models import Drive
 from storage_nodes.node.disk import OwnedFd
 from storage_nodes.node.identity import DriveRefused, read_identity
@@ -33,7 +34,9 @@ def _at(path: Path) -> Drive | None:
     drives = Drive.objects.select_related("node__zone").exclude(state=Drive.State.REMOVED)
     registered = list(drives.filter(path=str(path)).order_by("pk"))
     # A node's home has a directory of its name. This needs no access to a disk that has failed.
-    own = [one for one in registered if (config().home / "nodes" / one.node.name).is_dir()]
+    own = [
+        one for one in registered if strict_paths.is_dir(config().home / "nodes" / one.node.name)
+    ]
     if len(own) == 1:
         return own[0]
     if (identity := identity_at(path)) and (mounted := drives.filter(uuid=identity).first()):

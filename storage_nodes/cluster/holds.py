@@ -8,6 +8,7 @@ from typing import Any
 
 from objstore_core.base.config import config
 from objstore_core.base.errors import InvalidRequest
+from objstore_core.base.io import strict_paths
 from objstore_core.base.wording import counted
 from objstore_core.django_helpers import statements
 from storage_nodes.models import Drive, DriveCoverage
@@ -139,12 +140,12 @@ def may_collect(drive: int | None = None) -> bool:
 
 def _damage_fix() -> str:
     home = config().home
-    if (home / "keys" / "members.json").exists():
+    if strict_paths.exists(home / "keys" / "members.json"):
         return (
             "A highly available cluster switches to a standby or rebuilds the database by itself."
             " Otherwise, run `objstore cluster recover` on the primary's host, and follow its plan."
         )
-    if (home / "postgresql").exists():
+    if strict_paths.exists(home / "postgresql"):
         return "The store restarts and rebuilds the database by itself, or logs why it cannot."
     return "Switch PostgreSQL to a standby, or run `objstore rebuild` on an empty database."
 

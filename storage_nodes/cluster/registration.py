@@ -21,6 +21,7 @@ from django.db.models import Q
 from objstore_core.base import clock, names
 from objstore_core.base.config import config
 from objstore_core.base.errors import ConfigurationError
+from objstore_core.base.io import strict_paths
 from objstore_core.base.version import FEATURES, JOURNAL_VERSION
 from storage_nodes.formats.shard_name import JOURNAL, SHARDS
 from storage_nodes.models import Drive, Node, Zone
@@ -68,7 +69,7 @@ def register_node(
         .values_list("path", flat=True)
     )
     for path in paths:
-        if must_exist and str(path) not in known and not path.is_dir():
+        if must_exist and str(path) not in known and not strict_paths.is_dir(path):
             raise ConfigurationError(
                 f"{path} is not a directory. Mount the disk there, or create it."
             )
@@ -96,7 +97,7 @@ def cluster_key() -> NodeKey:
     remedy = (
         "Use `objstore cluster join TOKEN DRIVE`, or copy the keys directory from another host."
     )
-    if not file.exists() and Node.objects.exists():
+    if not strict_paths.exists(file) and Node.objects.exists():
         raise ConfigurationError(f"This cluster has nodes, but {file} is missing. {remedy}")
     key = load_or_create(file)
     known = set(Node.objects.exclude(key_fingerprint="").values_list("key_fingerprint", flat=True))
@@ -162,7 +163,7 @@ def refuse_unknown_data(identities: Mapping[Path, Identity | None]) -> None:
     if Drive.objects.filter(uuid__in=list(found)).exists():
         return
     for path in found.values():
-        if any((path / JOURNAL).glob("*")) or any((path / SHARDS).glob("??/??/*")):
+        if any(strict_paths.glob(path / JOURNAL, "*")) or any((path / SHARDS).glob("??/??/*")):
             raise ConfigurationError(
                 f"{path} contains data unknown to this database. If the database was lost,"
                 " restore it with `objstore rebuild`. To discard the data, empty the"

@@ -14,6 +14,7 @@ from django.db.models import QuerySet
 
 from objstore_core.base.config import config
 from objstore_core.base.errors import InvalidRequest
+from objstore_core.base.io import strict_paths
 from objstore_core.django_helpers import statements
 from objstore_core.tenants import audit
 from storage_nodes.cluster import registration
@@ -77,7 +78,7 @@ def _stand_ins(drive: Drive, path: str) -> QuerySet[Drive]:
 
 def require_local(drive: Drive) -> None:
     """Another host's drive may have the same path as one of ours."""
-    if not (config().home / "nodes" / drive.node.name).is_dir():
+    if not strict_paths.is_dir(config().home / "nodes" / drive.node.name):
         raise InvalidRequest(f"Run this on the host of {drive.node.name}, with that node's home.")
     # In a copy of a store, the database still has the paths of the original's drives.
     if not _is_listed(config().home, Path(drive.path)):
@@ -88,7 +89,9 @@ def require_local(drive: Drive) -> None:
 
 
 def _is_listed(home: Path, path: Path) -> bool:
-    if not (home / LOCATION).exists():  # `objstore serve` takes its drives from the command line
+    if not strict_paths.exists(
+        home / LOCATION
+    ):  # `objstore serve` takes its drives from the command line
         return True
     named = named_drives.read(home)
     if path in (*named, *added_drives.of_home(home)):

@@ -14,6 +14,8 @@ from pathlib import Path
 
 import pyeclib_c
 
+from objstore_core.base.io import strict_paths
+
 Buffer = bytes | bytearray | memoryview
 
 # Expanded coefficients: ISA-L keeps 32 bytes of multiplication table per matrix entry.
@@ -108,7 +110,7 @@ def _view(buffer: Buffer) -> tuple[int, object]:
 
 def _library() -> ctypes.CDLL:
     beside = Path(pyeclib_c.__file__).parent
-    for path in sorted(beside.glob("pyeclib.libs/libisal*")):
+    for path in sorted(strict_paths.glob(beside, "pyeclib.libs/libisal*")):
         try:
             return _declared(ctypes.CDLL(str(path)))
         except OSError, AttributeError:

@@ -5,7 +5,7 @@ import os
 from pathlib import Path
 
 from objstore_core.base.errors import ConfigurationError
-from objstore_core.base.io import damaged_files
+from objstore_core.base.io import damaged_files, strict_paths
 from objstore_core.base.io.files import replace_durably
 from storage_nodes.node.identity import LOCATION
 
@@ -46,7 +46,7 @@ def of_home(home: Path) -> list[Path]:
 
 def states(home: Path) -> list[Path]:
     """The state directories of a home's nodes that have such a record."""
-    return [file.parent for file in sorted(home.glob(f"nodes/*/{_FILE}"))]
+    return [file.parent for file in sorted(strict_paths.glob(home, f"nodes/*/{_FILE}"))]
 
 
 def record(state: Path, path: Path) -> None:

@@ -19,7 +19,7 @@ from aiohttp import web
 
 from objstore_core.base.config import Config
 from objstore_core.base.errors import ConfigurationError
-from objstore_core.base.io import ballast, malloc
+from objstore_core.base.io import ballast, malloc, strict_paths
 from objstore_core.base.key_files import RELOAD_S, KeyFile, Kind
 from storage_nodes.node import added_drives, invitations
 from storage_nodes.node.disk import Disk
@@ -156,7 +156,7 @@ def _home_has_ballast(config: Config) -> bool:
     """Only a runner keeps one. With a reserve below that size, it takes it when it is needed."""
     reserve_bytes = config.nodes.reserve_bytes
     is_frugal = reserve_bytes is not None and reserve_bytes < ballast.SIZE_BYTES
-    return is_frugal or (config.home / ballast.FILE).exists()
+    return is_frugal or strict_paths.exists(config.home / ballast.FILE)
 
 
 def _limits(config: Config) -> DriveLimits:

@@ -12,7 +12,7 @@ from contextlib import suppress
 from pathlib import Path
 from typing import TypeVar
 
-from objstore_core.base.io import ballast
+from objstore_core.base.io import ballast, strict_paths
 from storage_nodes.node import drafts
 from storage_nodes.node.disk import OUT_OF_SPACE, OwnedFd, SyncFailed
 
@@ -33,7 +33,7 @@ class DriveBallast:
         """With `may_be_in_use`, it leaves room for a journal file that is being written."""
         leave_bytes, leave_inodes = (SIZE_BYTES, INODES) if may_be_in_use else (0, 0)
         with self._lock, suppress(OSError):
-            if not (file := self._folder / ballast.FILE).exists():
+            if not strict_paths.exists(file := self._folder / ballast.FILE):
                 file.parent.mkdir(exist_ok=True)
                 file.touch()
             ballast.hold_inodes(self._folder, INODES, leave_inodes)

@@ -7,6 +7,7 @@ from pathlib import Path
 
 from objstore_core.base import clock
 from objstore_core.base.errors import CapabilityRefused
+from objstore_core.base.io import strict_paths
 from objstore_core.base.io.files import create_durably
 from objstore_core.base.names import is_hex
 
@@ -34,7 +35,9 @@ def take(state: Path, name: str, key_files: Iterable[Path] = ()) -> str:
         with suppress(FileNotFoundError):
             file = (state / FOLDER / name).rename(state / FOLDER / secrets.token_hex(8))
             written = file.stat().st_mtime
-            is_stale = any(key.exists() and key.stat().st_mtime > written for key in key_files)
+            is_stale = any(
+                strict_paths.exists(key) and key.stat().st_mtime > written for key in key_files
+            )
             sealed = "" if is_stale or _has_expired(file) else file.read_text()
             file.unlink()
             if sealed:

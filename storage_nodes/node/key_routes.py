@@ -16,6 +16,7 @@ from aiohttp import web
 
 from objstore_core.base import clock, key_files
 from objstore_core.base.errors import CapabilityRefused
+from objstore_core.base.io import strict_paths
 from objstore_core.base.key_files import Kind
 from storage_nodes.node import capability
 from storage_nodes.node.keyfile import FileSecret, NodeKey
@@ -70,7 +71,7 @@ class KeyRoutes:
         for kind, path in self._files.items():
             found[kind] = None
             # A host that runs only a node needs no master key.
-            if kind is Kind.NODE or path.exists():
+            if kind is Kind.NODE or strict_paths.exists(path):
                 keys = key_files.read(kind, path)
                 found[kind] = {
                     "fingerprints": keys.fingerprints,

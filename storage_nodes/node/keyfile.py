@@ -12,6 +12,7 @@ from pathlib import Path
 from uuid import UUID, uuid4
 
 from objstore_core.base import key_files
+from objstore_core.base.io import strict_paths
 from objstore_core.base.io.files import create_durably
 from objstore_core.base.key_files import Generation, KeyFile, Kind, WatchedKeyFile
 
@@ -60,7 +61,7 @@ def load(path: Path) -> NodeKey:
 
 def load_or_create(path: Path) -> NodeKey:
     """The key at `path`, made for a new cluster when there is none."""
-    if not path.exists():
+    if not strict_paths.exists(path):
         create(path, uuid4())
     return load(path)
 

@@ -8,6 +8,7 @@ from __future__ import annotations
 import os
 from pathlib import Path
 
+from objstore_core.base.io import strict_paths
 from objstore_core.base.io.files import replace_durably
 from storage_nodes.node.identity import IDENTITY
 
@@ -46,7 +47,9 @@ def extra_path(home: Path, number: int) -> Path:
 
 def extra_paths(home: Path) -> list[Path]:
     """Those that have been formatted."""
-    return sorted(file.parent for file in drive_path(home).parent.glob(f"extra-*/{IDENTITY}"))
+    return sorted(
+        file.parent for file in strict_paths.glob(drive_path(home).parent, f"extra-*/{IDENTITY}")
+    )
 
 
 def _files(home: Path) -> tuple[Path, Path]:

@@ -9,6 +9,7 @@ from pathlib import Path
 from typing import NamedTuple
 from uuid import UUID
 
+from objstore_core.base.io import strict_paths
 from storage_nodes.volumes.mounts import Mount
 
 SYSFS = Path("/sys")
@@ -53,7 +54,7 @@ def disks_of(mount: Mount) -> tuple[str, ...]:
     """
     if mount.kind == "zfs":
         return (zfs_pool(mount),)
-    disks = (one for one in stack_of(mount) if not any(one.glob("slaves/*")))
+    disks = (one for one in stack_of(mount) if not any(strict_paths.glob(one, "slaves/*")))
     names = {_NVME_NAMESPACE.sub(r"\1", one.name) for one in disks}
     return () if any(map(_OPAQUE.fullmatch, names)) else tuple(sorted(names))
 
@@ -79,9 +80,12 @@ def _devices(mount: Mount) -> list[Path]:
 
 def _stack(device: Path) -> list[Path]:
     device = device.resolve(strict=True)
-    if (device / "partition").exists():
+    if strict_paths.exists(device / "partition"):
         device = device.parent
-    return [device, *(below for member in device.glob("slaves/*") for below in _stack(member))]
+    return [
+        device,
+        *(below for member in strict_paths.glob(device, "slaves/*") for below in _stack(member)),
+    ]
 
 
 def _btrfs_uuid(point: Path) -> UUID:

@@ -8,6 +8,7 @@ from contextlib import suppress
 from os.path import exists
 from pathlib import Path
 
+from objstore_core.base.io import strict_paths
 from storage_nodes.volumes import block_devices
 
 # Other kinds of WWID may only say in which slot a virtual disk is, or depend on the kernel.
@@ -50,7 +51,7 @@ def of_machine() -> dict[str, list[str]]:
     uuids = [] if "xen" in vendors else attributes([sysfs], "class/dmi/id/product_uuid")
     # KubeVirt, microVMs and small boards may get new MAC addresses at each start.
     has_stable_addresses = bool(vendors) and "KubeVirt" not in vendors
-    adapters = [one for one in sysfs.glob("class/net/*") if _is_built_in(one)]
+    adapters = [one for one in strict_paths.glob(sysfs, "class/net/*") if _is_built_in(one)]
     addresses = attributes(adapters, "address") if has_stable_addresses else []
     return {"machine": uuids, "adapters": addresses}
 

@@ -10,6 +10,7 @@ from contextlib import suppress
 from dataclasses import dataclass
 from pathlib import Path
 
+from objstore_core.base.io import strict_paths
 from storage_nodes.volumes import scratch
 
 FSTAB = Path("/etc/fstab")
@@ -141,7 +142,7 @@ def _configured_points() -> Iterator[str]:
                 yield _unescape(fields[1])
     with suppress(OSError):
         # An enabled mount or automount unit has a link in a folder such as local-fs.target.wants.
-        for unit in UNITS.glob("*/*mount"):
+        for unit in strict_paths.glob(UNITS, "*/*mount"):
             with suppress(OSError):
                 yield from re.findall(r"(?m)^\s*Where\s*=\s*(.*\S)", os.fsdecode(unit.read_bytes()))
 

@@ -12,7 +12,7 @@ from contextlib import contextmanager, suppress
 from pathlib import Path
 
 from objstore_core.base.host_limits import MEMINFO
-from objstore_core.base.io import linux
+from objstore_core.base.io import linux, strict_paths
 from objstore_core.base.io.files import sync_directory
 from storage_nodes.volumes import mounts
 
@@ -29,7 +29,7 @@ def made_durable(top: Path) -> Iterator[None]:
     fd = os.open(top, os.O_RDONLY)  # first, because syncfs reports the errors since then
     try:
         yield
-        rest = [] if _suits_syncfs(top) and _try_syncfs(fd) else top.rglob("*")
+        rest = [] if _suits_syncfs(top) and _try_syncfs(fd) else strict_paths.descendants(top)
         # `top` in any case: ext4 without a journal writes metadata after the flush of syncfs.
         with ThreadPoolExecutor(16) as pool:
             list(pool.map(sync_directory, [top, *rest]))

@@ -9,6 +9,8 @@ from collections.abc import Iterator
 from contextlib import contextmanager, suppress
 from pathlib import Path
 
+from objstore_core.base.io import strict_paths
+
 PREFIX = ".objstore-probe-"
 # NFS, FUSE and SMB keep a deleted file under such a name while it is open.
 _TEMPORARY = (PREFIX, ".nfs", ".fuse_hidden", ".__smb")
@@ -23,7 +25,7 @@ def entries(directory: Path | int) -> set[str]:
 def remove_leftovers(parent: Path) -> None:
     """Remove what killed processes left. A test that is still running gets ENOENT, and retries."""
     with suppress(OSError):
-        for path in parent.glob(f"{PREFIX}*"):
+        for path in strict_paths.glob(parent, f"{PREFIX}*"):
             shutil.rmtree(path, ignore_errors=True)
 
 

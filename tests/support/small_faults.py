@@ -26,3 +26,18 @@ def damage(file, fault, monkeypatch):
     else:
         bad = {"empty": b"", "zeros": bytes(len(content)), "noise": b"\x9f\xc3{" * 20}
         file.write_bytes(bad.get(fault, content[: len(content) // 2]))
+
+
+def fail_lookups(monkeypatch, broken, code=errno.EIO):
+    """Make `stat` and `scandir` fail for this path and below it, as a bad inode does."""
+
+    def failing(real):
+        def call(path=".", *arguments, **options):
+            if not isinstance(path, int) and Path(os.fsdecode(path)).is_relative_to(broken):
+                raise OSError(code, os.strerror(code), path)
+            return real(path, *arguments, **options)
+
+        return call
+
+    for name in ("stat", "lstat", "scandir"):
+        monkeypatch.setattr(os, name, failing(getattr(os, name)))

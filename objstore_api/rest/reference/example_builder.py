@@ -17,6 +17,8 @@ from typing import Any
 
 import yaml
 
+from objstore_core.base.io import strict_paths
+
 Json = dict[str, Any]
 
 _TYPES = {
@@ -43,7 +45,7 @@ def operations(document: Json) -> Iterator[Json]:
 def load_examples() -> dict[str, Json]:
     """The merged maps of all example files."""
     merged: dict[str, Json] = {"requests": {}, "responses": {}, "fields": {}}
-    for file in sorted(Path(__file__).with_name("examples").glob("*.yaml")):
+    for file in sorted(strict_paths.glob(Path(__file__).with_name("examples"), "*.yaml")):
         for name, entries in yaml.safe_load(file.read_bytes()).items():
             merged[name] |= entries
     return merged

@@ -6,6 +6,8 @@ import os
 from contextlib import suppress
 from pathlib import Path
 
+from objstore_core.base.io import strict_paths
+
 FILE = "run/ballast"
 # It holds inodes, as empty directories.
 INODES = "run/inodes"
@@ -50,7 +52,10 @@ def grow(home: Path, by_bytes: int) -> None:
 def hold_inodes(home: Path, count: int, leave: int) -> None:
     """Hold up to `count`, but leave so many free."""
     with suppress(OSError):
-        if (home / INODES / str(count - 1)).exists() or not (disk := os.statvfs(home)).f_files:
+        if (
+            strict_paths.exists(home / INODES / str(count - 1))
+            or not (disk := os.statvfs(home)).f_files
+        ):
             return
         (home / INODES).mkdir(exist_ok=True)
         held = len(os.listdir(home / INODES))

@@ -10,6 +10,7 @@ from pathlib import Path
 from typing import Any
 
 from objstore_core.base import clock
+from objstore_core.base.io import strict_paths
 from objstore_core.base.io.files import replace_durably
 
 # A bad sector or a failed checksum, as opposed to a wrong permission.
@@ -59,7 +60,7 @@ def is_damaged_json(path: Path) -> bool:
 def renew(path: Path, text: str, *, like: os.stat_result | None = None) -> None:
     """Write the file. Its predecessor, readable or not, stays as NAME.damaged-TIME."""
     path = path.resolve()
-    if not path.exists():
+    if not strict_paths.exists(path):
         replace_durably(path, text, like=like)
         return
     like, suffix = path.stat(), f"{clock.now():%Y%m%dT%H%M%S}-{os.urandom(2).hex()}"

@@ -13,6 +13,8 @@ import tempfile
 from contextlib import suppress
 from pathlib import Path
 
+from objstore_core.base.io import strict_paths
+
 # What a file system answers that has no hard links, or none between these two directories.
 NO_HARD_LINK = frozenset(
     {errno.EPERM, errno.EOPNOTSUPP, errno.ENOSYS, errno.EINVAL, errno.EMLINK, errno.EXDEV}
@@ -49,7 +51,7 @@ def sync_directory(path: Path) -> None:
     try:
         os.fsync(descriptor)
     except OSError as error:
-        if error.errno not in NO_DIRECTORY_SYNC or not path.is_dir():
+        if error.errno not in NO_DIRECTORY_SYNC or not strict_paths.is_dir(path):
             raise
     finally:
         os.close(descriptor)

@@ -28,6 +28,7 @@ from prometheus_client.registry import Collector
 
 from objstore_core.base import clock
 from objstore_core.base.config import config
+from objstore_core.base.io import strict_paths
 from objstore_core.base.observability import memory_directory
 from objstore_core.base.observability.metric_types import (
     BOUNDS,
@@ -128,7 +129,7 @@ def _identity(directory: Path) -> str:
     """Lasts as long as the counters in the directory, whatever the home's address."""
     file = directory / "id"
     with _locked(directory):
-        if not file.exists() or not file.stat().st_size:
+        if not strict_paths.exists(file) or not file.stat().st_size:
             file.write_text(token_hex(16))
         return file.read_text()
 
@@ -158,7 +159,7 @@ def _own_file(directory: Path, process: str) -> Path:
     known = _own.get((directory, process))
     if known is not None:
         pid, target, lock = known
-        if pid == os.getpid() and target.with_suffix(_ALIVE).exists():
+        if pid == os.getpid() and strict_paths.exists(target.with_suffix(_ALIVE)):
             return target
         # Forgotten first: were the new ones not to be had, it would be closed again next time.
         del _own[directory, process]
@@ -181,7 +182,7 @@ def _sums(directory: Path) -> Numbers:
             _read_marker(directory).touch()
         _retire(directory)
         fresh_since = clock.timestamp() - FRESH_S
-        written = map(_latest, sorted(directory.glob("*.json")))
+        written = map(_latest, sorted(strict_paths.glob(directory, "*.json")))
         for written_at, rows in sorted(written, key=lambda one: one[0]):
             is_fresh = written_at >= fresh_since
             _merge(sums, {n: rows[n] for n in rows if is_fresh or _kind(n) != STATE})
@@ -199,7 +200,11 @@ def _latest(path: Path) -> tuple[float, dict[str, list[Any]]]:
 def _retire(directory: Path) -> None:
     """Fold the counters of processes that ended into one file, then forget theirs."""
     retired = directory / _RETIRED
-    ended = [path for path in directory.glob("*.json") if path != retired and not _is_alive(path)]
+    ended = [
+        path
+        for path in strict_paths.glob(directory, "*.json")
+        if path != retired and not _is_alive(path)
+    ]
     if not ended:
         return
     sums: Numbers = {}

@@ -23,6 +23,7 @@ from urllib.parse import quote, unquote, urlsplit
 from urllib3.util import create_urllib3_context
 
 from objstore_core.base.config import config, environment
+from objstore_core.base.io import strict_paths
 
 MAX_CONNECT_S = 5
 _DEFAULT_PORTS = {"http": 80, "https": 443}
@@ -93,7 +94,7 @@ def authority_files() -> list[Path]:
     if path is None or not os.path.isdir(path):
         return [path] if path else []
     found = []
-    for file in sorted(filter(os.path.isfile, path.glob("*"))):
+    for file in sorted(filter(os.path.isfile, strict_paths.glob(path, "*"))):
         with suppress(OSError):
             ssl.SSLContext(ssl.PROTOCOL_TLS_CLIENT).load_verify_locations(file)
             found.append(file)

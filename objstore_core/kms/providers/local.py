@@ -12,6 +12,7 @@ from cryptography.hazmat.primitives.ciphers.aead import AESGCM
 from objstore_core.base import crypto
 from objstore_core.base.config import config
 from objstore_core.base.errors import BadFormat, ConfigurationError
+from objstore_core.base.io import strict_paths
 from objstore_core.django_helpers.sealed_columns import sealed_column
 from objstore_core.kms.models import KmsKey
 from objstore_core.kms.providers.base import ProviderError
@@ -43,7 +44,7 @@ def unwrap(reference: str, wrapped: str) -> bytes:
 @lru_cache(maxsize=1024)
 def _cipher(reference: str) -> AESGCM:
     path = config().crypto.master_key_file
-    if not path.exists():  # opening would create a new one
+    if not strict_paths.exists(path):  # opening would create a new one
         raise ProviderError(f"The master key {path} is missing.")
     try:
         return AESGCM(_VERSIONS.open(base64.b64decode(reference)))

@@ -17,7 +17,7 @@ from objects.tiers.backends.opening import open_storage
 from objects.tiers.options import describe
 from objstore_core.base.config import Backups
 from objstore_core.base.errors import BackupDamaged, BackupError
-from objstore_core.base.io import deadline
+from objstore_core.base.io import deadline, strict_paths
 from objstore_core.jobs import instance
 from objstore_features.backup import envelope, scratch
 from objstore_features.backup.destinations.base import Destination
@@ -77,7 +77,9 @@ class StorageDestination(Destination):
 
     def prepare(self) -> None:
         def mark(storage: Storage) -> None:
-            if isinstance(storage, FileSystemStorage) and not Path(storage.location).is_dir():
+            if isinstance(storage, FileSystemStorage) and not strict_paths.is_dir(
+                Path(storage.location)
+            ):
                 raise BackupError(f"The backup directory {storage.location} does not exist.")
             if not storage.exists(self.marker):
                 storage.save(self.marker, ContentFile(b"objstore database backups\n"))

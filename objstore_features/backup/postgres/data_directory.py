@@ -8,6 +8,7 @@ from collections.abc import Iterator
 from contextlib import contextmanager
 from pathlib import Path
 
+from objstore_core.base.io import strict_paths
 from objstore_core.base.io.files import replace_durably, sync_directory
 
 _LEFTOVERS = (
@@ -34,13 +35,13 @@ def standalone(data: Path) -> Iterator[None]:
     """Recovery runs in the block with none of the old settings; the harmless ones then return."""
     for name in _LEFTOVERS:
         (data / name).unlink(missing_ok=True)
-    if (data / "postgresql.base.conf").exists():
+    if strict_paths.exists(data / "postgresql.base.conf"):
         # Patroni moves the original file here, and includes it from its own.
         (data / "postgresql.base.conf").replace(data / "postgresql.conf")
     files = {"pg_hba.conf": _LOCAL_ACCESS}
     for name in ("postgresql.conf", "postgresql.auto.conf"):
         path = data / name
-        lines = path.read_text(errors="replace").splitlines() if path.exists() else []
+        lines = path.read_text(errors="replace").splitlines() if strict_paths.exists(path) else []
         files[name] = "".join(f"{line}\n" for line in lines if not _HOST_SETTING.match(line))
         path.unlink(missing_ok=True)
     (data / "pg_ident.conf").touch(mode=0o600)

@@ -11,6 +11,7 @@ import sys
 import aiohttp
 
 from objstore_core.base.errors import InvalidRequest
+from objstore_core.base.io import strict_paths
 from objstore_site.cell.leases import client
 from objstore_site.cell.leases.member import Member
 
@@ -20,7 +21,7 @@ _TIMEOUT = aiohttp.ClientTimeout(total=5)
 
 async def refuse_lost_data(member: Member) -> None:
     """A member without data waits until every other one confirms that it has never run."""
-    if any((member.directory / "data/member/wal").glob("*.wal")):
+    if any(strict_paths.glob(member.directory / "data/member/wal", "*.wal")):
         return
     async with client.session_for(member.service) as session:
         for site, address in member.service.members.items():

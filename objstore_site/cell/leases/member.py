@@ -7,6 +7,7 @@ import subprocess
 from dataclasses import dataclass
 from pathlib import Path
 
+from objstore_core.base.io import strict_paths
 from objstore_core.base.io.files import replace_durably
 from objstore_core.base.lease_service import LeaseService
 from objstore_site.embedded import programs
@@ -43,7 +44,11 @@ class Member:
     def command(self) -> list[str]:
         """Writes its certificates, and may fetch etcd. Raises RuntimeError if there is none."""
         service, recorded = self.service, self.directory / "etcd-version"
-        minor = programs.parse_version(recorded.read_text())[:2] if recorded.exists() else None
+        minor = (
+            programs.parse_version(recorded.read_text())[:2]
+            if strict_paths.exists(recorded)
+            else None
+        )
         program = programs.etcd(minor)
         replace_durably(recorded, programs.version_text(program) + "\n")
         pem, authority = self.directory / "member.pem", self.directory / "authority.pem"

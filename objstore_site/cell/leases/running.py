@@ -11,6 +11,7 @@ from concurrent.futures import ThreadPoolExecutor
 from typing import Any
 
 from objstore_core.base.config import Config
+from objstore_core.base.io import strict_paths
 from objstore_core.base.lease_service import LeaseService
 from objstore_features.namespace import membership
 from objstore_features.namespace.failover import handover
@@ -44,7 +45,9 @@ async def run(settings: Config, cell: str, repeat: Repeat) -> None:
             group.create_task(repeat(own.probe_sites, rounds.PROBE_EVERY_S, threads))
             check_drives = handover.Handover().check_drives
             group.create_task(repeat(check_drives, handover.CHECK_EVERY_S, threads))
-            if cell in service.members and services.member_directory(service.id).is_dir():
+            if cell in service.members and strict_paths.is_dir(
+                services.member_directory(service.id)
+            ):
                 group.create_task(_keep_member(settings, service, cell))
     finally:
         threads.shutdown(wait=False, cancel_futures=True)

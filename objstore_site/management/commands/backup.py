@@ -19,6 +19,7 @@ from django.db import DatabaseError
 from objstore_core.base import clock
 from objstore_core.base.config import config
 from objstore_core.base.errors import BackupDamaged, BackupError, ConfigurationError
+from objstore_core.base.io import strict_paths
 from objstore_core.base.settings import values
 from objstore_core.base.wording import counted
 from objstore_core.django_helpers.commands import (
@@ -245,7 +246,7 @@ class Command(NounCommand):
         if site and is_managed and not options["into"]:
             return self._restore_cluster(site, options)
         data = options["into"] or restore.lock_stopped_home()
-        if options["into"] and (data.exists() or not data.parent.is_dir()):
+        if options["into"] and (strict_paths.exists(data) or not strict_paths.is_dir(data.parent)):
             raise CommandError("--into needs a new directory whose parent exists.")
         directories, refused = restore.open_drives(_paths(options), options["node"])
         previous: last_changes.Previous | None = None

@@ -9,6 +9,7 @@ from django.db import DatabaseError
 
 from objstore_core.base.config import config
 from objstore_core.base.errors import StoreError
+from objstore_core.base.io import strict_paths
 from objstore_core.django_helpers.commands import StoreCommand
 from objstore_core.jobs.models import OutsidePlace
 from objstore_features.activity import daily
@@ -28,7 +29,7 @@ class Command(StoreCommand):
     def handle(self, *args: Any, **options: Any) -> None:
         while daily.journal_counts() == daily.BATCH:
             continue
-        if (config().home / location.FILE).exists():
+        if strict_paths.exists(config().home / location.FILE):
             with suppress(DatabaseError, OSError, StoreError):  # the flush matters more
                 recognize_drives(present_drives(config()))
         if why := flush():

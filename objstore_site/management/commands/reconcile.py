@@ -15,6 +15,7 @@ from buckets import conflicts
 from objstore_core.base.config import config
 from objstore_core.base.db import conninfo
 from objstore_core.base.errors import StoreError
+from objstore_core.base.io import strict_paths
 from objstore_core.base.settings import values
 from objstore_core.django_helpers.commands import ACTOR, StoreCommand
 from objstore_site import locks
@@ -114,7 +115,7 @@ class Command(StoreCommand):
             else:
                 home = Home(config().home)
                 restore.refuse_other_owner(home.database)
-                if not (home.database / "PG_VERSION").exists():
+                if not strict_paths.exists(home.database / "PG_VERSION"):
                     raise CommandError(f"{home.path} has no database. Run `objstore rebuild`.")
                 home.prepare()
                 home.lock()

@@ -20,6 +20,7 @@ from pathlib import Path
 from uuid import UUID
 
 from objstore_core.base.errors import ConfigurationError, StoreError
+from objstore_core.base.io import strict_paths
 from objstore_core.base.io.files import replace_durably, sync_directory
 from storage_nodes.formats.shard_file import HEADER_SIZE, footer_size, parse_footer
 from storage_nodes.formats.shard_file import parse_header as parse_shard_header
@@ -97,14 +98,14 @@ class Directory:
     def survey(self) -> None:
         """Look at the header and the footer of every shard, and at the trash."""
         shards = Spool(FoundShard)
-        for parent in sorted((self.path / SHARDS).glob("??")):
-            for folder in sorted(parent.glob("??")):
+        for parent in sorted(strict_paths.glob(self.path / SHARDS, "??")):
+            for folder in sorted(strict_paths.glob(parent, "??")):
                 for path, name in self._named(folder):
                     if isinstance(name, ShardName) and (found := self._look_at(path, name)):
                         shards.append(found)
         self.shards = shards
         # What an earlier recovery could not place may be known to this one.
-        for folder in sorted((self.path / QUARANTINE).glob("*")):
+        for folder in sorted(strict_paths.glob(self.path / QUARANTINE, "*")):
             for path, name in self._named(folder):
                 if isinstance(name, ShardName):
                     self.trashed[name] = path

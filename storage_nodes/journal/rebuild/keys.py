@@ -12,12 +12,13 @@ from uuid import UUID
 import psycopg
 
 from objstore_core.base.errors import ConfigurationError
+from objstore_core.base.io import strict_paths
 from storage_nodes.node import keyfile
 
 
 def keep_cluster(key_file: Path, cluster: str) -> str:
     """Make a node key for that cluster where there is none; what was done, in a sentence."""
-    if key_file.exists():
+    if strict_paths.exists(key_file):
         known = str(keyfile.load(key_file).cluster)
         if known != cluster:
             raise ConfigurationError(

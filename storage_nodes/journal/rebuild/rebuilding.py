@@ -18,6 +18,7 @@ from objstore_core.base.clock import monotonic
 from objstore_core.base.config import config
 from objstore_core.base.db import conninfo
 from objstore_core.base.errors import ConfigurationError, StoreError
+from objstore_core.base.io import strict_paths
 from objstore_core.base.wording import counted
 from objstore_core.tenants.keyring import keyring
 from storage_nodes.journal.rebuild import (
@@ -154,7 +155,7 @@ def _secrets(connection: psycopg.Connection[tuple[Any, ...]]) -> str:
     if row is None:
         return "there are no access keys"
     key_file = config().crypto.master_key_file
-    if not key_file.exists():
+    if not strict_paths.exists(key_file):
         return (
             f"sealed: put the master key back at {key_file}, or begin again with --without-keys"
             " and an empty database"

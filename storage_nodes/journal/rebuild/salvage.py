@@ -14,6 +14,7 @@ from uuid import UUID
 from psycopg.types.json import Jsonb
 
 from objstore_core.base.db.conninfo import Connection
+from objstore_core.base.io import strict_paths
 from objstore_core.base.names import new_id
 from storage_nodes.formats.pack_format import record_length
 from storage_nodes.formats.shard_file import HEADER_SIZE
@@ -120,7 +121,7 @@ class Salvage:
                 segment
                 for epoch, drives, segment, offset, size, *_ in cursor.execute(_LAST_RECORDS)
                 for copy in self._copies(segment, epoch, drives)
-                if copy and lacks_record(copy, offset, size) and copy.exists()
+                if copy and lacks_record(copy, offset, size) and strict_paths.exists(copy)
             }
 
     def _copies(self, segment: UUID, epoch: int, drives: list[int]) -> list[Path | None]:

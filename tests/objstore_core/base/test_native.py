@@ -6,6 +6,7 @@ import random
 import pytest
 
 from objstore_core.base import native
+from objstore_core.base.io import linux
 from storage_nodes.erasure.striping import BLOCK
 from storage_nodes.formats import blocks
 
@@ -25,8 +26,8 @@ def fd(tmp_path):
     with (tmp_path / "file").open("w+b", buffering=0) as file:
         file.write(CONTENT)
         try:
-            os.preadv(file.fileno(), [bytearray(1)], 0, os.RWF_NOWAIT)
-        except OSError, AttributeError:
+            linux.read_now(file.fileno(), bytearray(1), 0)
+        except OSError:
             pytest.skip("this file system cannot read without waiting")
         yield file.fileno()
 

@@ -41,15 +41,15 @@ async def test_a_removed_pack_does_not_count_as_durable(
 async def test_what_is_appended_to_a_durable_file_is_written_durably_in_one_call(
     shared: RunningNode, name: ShardName
 ) -> None:
-    if not hasattr(os, "RWF_DSYNC"):
-        pytest.skip("this Python writes durably in two calls: objstore_core.base.io.linux")
+    # A build of Python without the flag needs a second system call.
+    calls = ["write_durably"] if hasattr(os, "RWF_DSYNC") else ["write_durably", "fdatasync"]
     disk = TestDisk()
     async with opened(shared, 0, disk) as store:
         file = await store.create(name, purpose="pack", header=b"head")
         await file.write(4, [bytearray(b"more")], sync=True)
         await file.write(8, [bytearray(b"and"), bytearray(b" more")], sync=True)
 
-        assert called(disk) == ["write_durably"] * 2
+        assert called(disk) == calls * 2
         assert await (await store.open(name)).read(0, 16) == b"headmoreand more"
 
 

@@ -25,6 +25,7 @@ from storage_nodes.node import keyfile
 from tests.support.drives import SealedPack, ask, forget, located
 from tests.support.namespace import acting
 from tests.support.older_drives import copy_drives, cut, reconcile
+from tests.support.small_faults import fail_lookups
 from tests.support.work import perform
 from workers.handlers.integrity.repair import repair
 from workers.handlers.segments.encode import encode
@@ -80,6 +81,16 @@ def test_a_read_that_times_out_is_no_loss(source, monkeypatch):
     monkeypatch.setattr(Path, "open", failing)
 
     assert (reconcile(source, paths), ask(LOST)) == ([], [])
+
+
+def test_a_directory_that_cannot_be_listed_is_not_taken_for_an_empty_one(source, monkeypatch):
+    paths = whole_only_on_drive_3(source)
+    fail_lookups(monkeypatch, paths[3] / "shards")
+
+    with pytest.raises(OSError, match="Input/output"):
+        reconcile(source, paths)
+
+    assert ask(LOST) == []
 
 
 def test_a_silent_host_is_not_taken_for_an_empty_one(source, monkeypatch):
