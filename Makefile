@@ -186,7 +186,7 @@ cluster-test: venv ## As root: three hosts that are killed, cut off and wiped un
 	$(PYTHON) -m tests.hosts.failovers $(ARGS)
 
 deploy-check: venv ## Try the files in deploy/; needs root, and Debian's prometheus, pgbackrest, nginx and gettext-base
-	$(PYTHON) -m pytest --timeout 900 tests/deploy/check_files.py tests/deploy/check_dashboard.py tests/deploy/check_own_servers.py
+	$(PYTHON) -m pytest --timeout 900 tests/deploy/check_files.py tests/deploy/check_dashboard.py tests/deploy/check_own_servers.py tests/deploy/check_oldest_postgresql.py
 
 pythons-test: venv ## As root: install on conda-forge's oldest and newest supported Python, and use each store; needs micromamba
 	$(PYTHON) -m pytest --timeout 1200 $(ARGS) tests/deploy/check_pythons.py

@@ -1,6 +1,6 @@
 """The store installs and works on conda-forge's oldest and newest supported Python.
 
-`make pythons-test` runs this. It needs root and micromamba, and downloads packages.
+`make pythons-test` runs this. It needs root, micromamba and Rust, and downloads packages.
 """
 
 import hashlib
@@ -22,7 +22,7 @@ from tests.support.local_store import LocalStore
 from tests.support.repository import REPOSITORY
 
 README = (REPOSITORY / "README.md").read_text()
-OLDEST, NEWEST = re.search(r"Python (3\.\d+) to (3\.\d+)", README).groups()
+OLDEST, NEWEST = re.search(r"Python (3\.\d+) or (3\.\d+)", README).groups()
 SETTINGS = {"OBJSTORE_NODES_RESERVE_BYTES": "16MiB", "OBJSTORE_NODES_RESERVE_FRACTION": "0"}
 PRINT_MISSING = """
 import ctypes, sys
@@ -37,7 +37,7 @@ pytestmark = pytest.mark.skipif(
 
 
 @pytest.mark.parametrize(
-    ("version", "user", "has_compiler"), [(OLDEST, "root", True), (NEWEST, "nobody", False)]
+    ("version", "user", "has_compiler"), [(OLDEST, "nobody", False), (NEWEST, "root", True)]
 )
 def test_an_installed_store_moves_objects_and_shows_the_dashboard(version, user, has_compiler):
     with store_directory(on_disk=True) as directory:
@@ -84,7 +84,8 @@ def install(python, home, user, has_compiler):
     as_user = ["setpriv", f"--reuid={user}", f"--regid={pwd.getpwnam(user).pw_gid}"]
     as_user += ["--clear-groups", "env", "-u", "PYTHONPATH", "-u", "XDG_CACHE_HOME", f"HOME={home}"]
     subprocess.run([*as_user, python, "-m", "venv", "venv"], cwd=home, check=True)
-    tools = [] if has_compiler else [f"PATH={home}/venv/bin", "CC=/no/compiler"]
+    rust = [f"RUSTUP_HOME={os.environ.get('RUSTUP_HOME', os.path.expanduser('~/.rustup'))}"]
+    tools = rust if has_compiler else [f"PATH={home}/venv/bin", "CC=/no/compiler"]
     pip = [home / "venv/bin/pip", "install", "--quiet", "--no-compile", "./source"]
     subprocess.run([*as_user, *tools, *pip], cwd=home, check=True)
     return [*as_user, str(home / "venv/bin/objstore")]

@@ -1,6 +1,6 @@
 """`python -m tests.image.build [TARGET ...]`: build images with Podman, without pulling any.
 
-Debian with its own Python is imported under the base image's name, and kept for later builds.
+Debian with conda-forge's Python is imported under the base image's name, and kept for later builds.
 Podman gets a separate storage directory, so that no other build mistakes it for the real image.
 """
 
@@ -15,7 +15,8 @@ from pathlib import Path
 from tests.support.repository import REPOSITORY
 
 PLACE = Path(os.environ.get("IMAGE_DIR") or REPOSITORY / ".venv" / "image").resolve()
-BASE, IMAGE = "docker.io/library/python:3.12-slim", "localhost/objstore:test"
+PYTHON = (REPOSITORY / ".python-version").read_text().strip()
+BASE, IMAGE = f"docker.io/library/python:{PYTHON}-slim", "localhost/objstore:test"
 SLIM = "localhost/objstore:slim"
 POSTGRES, REDIS = "docker.io/library/postgres:16", "docker.io/library/redis:7"
 HAPROXY = "docker.io/library/haproxy:lts"
@@ -61,9 +62,14 @@ def import_base():
     """The image trusts this machine's certificate authorities, which a package mirror may need."""
     with tempfile.TemporaryDirectory(dir=PLACE) as directory:
         root, archive = Path(directory, "root"), Path(directory, "base.tar")
-        packages = "--include=python3,python3-venv,ca-certificates,netbase,tzdata"
+        packages = "--include=ca-certificates,netbase,tzdata"
         subprocess.run(["debootstrap", "--variant=minbase", packages, "bookworm", root], check=True)
-        (root / "usr/local/bin/python").symlink_to("/usr/bin/python3")
+        # Not in /usr/local, where its libraries would replace Debian's.
+        create = ["micromamba", "create", "--yes", "--quiet", "--always-copy"]
+        create += ["--override-channels", "--channel=conda-forge", "--relocate-prefix=/opt/python"]
+        subprocess.run([*create, "-p", root / "opt/python", f"python={PYTHON}"], check=True)
+        for name in ("python", "python3"):
+            (root / "usr/local/bin" / name).symlink_to(f"/opt/python/bin/python{PYTHON}")
         shutil.copy(CA_BUNDLE, f"{root}{CA_BUNDLE}")
         # The real base image has no bytecode either.
         excluded = ("--exclude=*.pyc", "--exclude=*.deb")

@@ -239,7 +239,10 @@ def test_a_single_role_runs_as_the_images_user(volume, way):
 
 
 def test_the_standard_library_and_the_packages_have_bytecode():
-    packages = ("/usr/lib/*/asyncio", "/opt/objstore/.venv/lib/*/site-packages/objstore_site")
+    packages = (
+        "/opt/python/lib/*/asyncio",
+        "/opt/objstore/.venv/lib/*/site-packages/objstore_site",
+    )
     script = "; ".join(f"ls {package}/__pycache__/__init__.*.pyc" for package in packages)
     with Container([script], entry=["sh", "-ec"], volumes={}, variables={}) as container:
         assert container.wait() == 0

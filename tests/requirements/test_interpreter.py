@@ -68,3 +68,18 @@ exec(sys.argv[1])
         stand_in(tmp_path / name, "python3", f"exec {sys.executable} -c '{build}' \"$2\"")
 
     assert chosen(tmp_path / "plain", tmp_path / "optimized") not in ("/plain", "")
+
+
+def test_an_environment_that_is_too_old_is_replaced_but_keeps_its_servers(tmp_path) -> None:
+    for name in ("servers", "servers-etcd-3.4", "lib"):
+        (tmp_path / name).mkdir()
+        (tmp_path / name / "file").touch()
+    stand_in(tmp_path / "bin", "python", "exit 1")
+    create = f"mkdir {tmp_path}/bin && ln -s /bin/true {tmp_path}/bin/python"
+    stand_in(tmp_path / "servers", "new", f'[ "$1" = --version ] || {{ {create}; }}')
+    variables = [f"VENV={tmp_path}", f"FIND_PYTHON=echo {tmp_path}/servers/new"]
+
+    subprocess.run(["make", *variables, f"{tmp_path}/.installed"], cwd=REPOSITORY, check=True)
+
+    kept = {file.parent.name for file in tmp_path.glob("*/file")}
+    assert kept == {"servers", "servers-etcd-3.4"}
