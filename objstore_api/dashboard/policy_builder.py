@@ -15,6 +15,9 @@ from objstore_core.tenants.policy import presets
 from objstore_core.tenants.policy.parser import VERSIONS
 
 MAX_TEXT_LENGTH = 200_000
+# Indenting takes space in the square of the depth.
+MAX_DEPTH = 32
+_TOO_DEEP = f"The policy is nested too deeply: the limit is {MAX_DEPTH} levels."
 
 _ACTIONS = {
     "download": ("GetObject", "GetObjectVersion"),
@@ -81,14 +84,24 @@ def parse(text: str) -> Json:
     try:
         policy = json.loads(text.lstrip("\ufeff").rstrip() or "{}", object_pairs_hook=_unique)
     except RecursionError:
-        raise InvalidArgument("The policy is nested too deeply.") from None
+        raise InvalidArgument(_TOO_DEEP) from None
     except ValueError as error:
         line = getattr(error, "lineno", None)
         message = f"The policy is not valid JSON. {error}.{_stray_character(error)}"
         raise InvalidArgument(message, line=line) from None
     if not isinstance(policy, dict):
         raise InvalidArgument("A policy is a JSON object with a Statement.")
+    _check_depth(policy)
     return policy
+
+
+def _check_depth(policy: Json) -> None:
+    level: list[Any] = [policy]
+    for _ in range(MAX_DEPTH):
+        inner = (one.values() if isinstance(one, dict) else one for one in level)
+        level = [value for values in inner for value in values if isinstance(value, dict | list)]
+    if level:
+        raise InvalidArgument(_TOO_DEEP)
 
 
 def statements_of(policy: Any) -> list[Any]:

@@ -185,8 +185,10 @@ if __name__ in ("__main__", "__mp_main__"):
     vars(patroni.postgresql).update(SyncHandler=RecheckingSyncHandler)
     vars(ha).update(QuorumStateResolver=CatchUpResolver)
     if __spec__:
+        from objstore_core.base.outbound.verification import disable_strict_mode
         from objstore_site.failover.rollback_guard import RollbackGuard
 
+        disable_strict_mode()  # the operator's own CA may have signed etcd's certificates
         vars(ha).update(Ha=type("GuardedHa", (RollbackGuard, VotingHa), {}))
     else:
         vars(ha).update(Ha=type("GuardedHa", (KeepingHa, VotingHa), {}), Rewind=KeepingRewind)

@@ -17,6 +17,7 @@ from django.core.management.base import CommandError
 from msgspec.structs import replace
 
 from objstore_core.base.config import Config, Swift, config
+from objstore_core.base.outbound.verification import without_strict_mode
 from objstore_core.django_helpers.commands import Answer, NounCommand, Options, number
 from objstore_site.failover.roster import Profile
 from objstore_site.failover.site import Site
@@ -94,7 +95,7 @@ def _verified_name(backends: Sequence[Backend], authorities: str) -> str:
     places = [urlsplit(f"//{one.s3}") for one in backends if one.serves_https]
     with suppress(OSError, ValueError):
         for name in _own_names():
-            context = ssl.create_default_context(cafile=authorities)
+            context = without_strict_mode(ssl.create_default_context(cafile=authorities))
             with suppress(ssl.SSLCertVerificationError):
                 for place in places:
                     with socket.create_connection((place.hostname, place.port or 0), 5) as plain:

@@ -18,6 +18,7 @@ from cryptography.hazmat.primitives.asymmetric import ec
 from cryptography.hazmat.primitives.serialization import Encoding, NoEncryption, PrivateFormat
 
 from objstore_core.base.errors import ConfigurationError
+from objstore_core.base.outbound.verification import without_strict_mode
 from storage_nodes.node.keyfile import latest
 from storage_nodes.node.tls_socket import ServerContext
 
@@ -69,7 +70,7 @@ def client_context(secret: bytes) -> ssl.SSLContext:
 
 @lru_cache(maxsize=8)
 def _trusting(secrets: tuple[bytes, ...]) -> ssl.SSLContext:
-    context = ssl.create_default_context()
+    context = without_strict_mode(ssl.create_default_context())
     context.load_verify_locations(cadata="".join(_authority(one, signer=one) for one in secrets))
     return context
 

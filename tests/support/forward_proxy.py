@@ -25,7 +25,10 @@ USER, PASSWORD = "store", "p@ss/word"
 
 
 class Authority:
-    """`file` is its certificate, and `server` a context for service.test and proxy.test."""
+    """`file` is its certificate, and `server` a context for the names that tests use.
+
+    Like many private authorities, it lacks extensions that OpenSSL's strict mode requires.
+    """
 
     def __init__(self, directory, *, has_alternative_names=True):
         own_key, key = (ec.generate_private_key(ec.SECP256R1()) for _ in range(2))
@@ -35,17 +38,15 @@ class Authority:
         def issue(subject, holder, *extensions):
             serial, public = x509.random_serial_number(), holder.public_key()
             builder = x509.CertificateBuilder(issuer, subject, public, serial, now - day, now + day)
-            # From 3.13 on, Python verifies strictly, and needs these and the key usage.
-            own_id = x509.SubjectKeyIdentifier.from_public_key(public)
-            issuer_id = x509.AuthorityKeyIdentifier.from_issuer_public_key(own_key.public_key())
-            for one in (own_id, issuer_id, *extensions):
+            for one in extensions:
                 builder = builder.add_extension(one, isinstance(one, x509.BasicConstraints))
             return builder.sign(own_key, hashes.SHA256()).public_bytes(pem)
 
         self.file, chain = directory / "ca.pem", directory / "server.pem"
-        signs = x509.KeyUsage(False, False, False, False, False, True, False, False, False)
-        self.file.write_bytes(issue(issuer, own_key, x509.BasicConstraints(True, None), signs))
-        names = x509.SubjectAlternativeName(map(x509.DNSName, ("service.test", "proxy.test")))
+        self.file.write_bytes(issue(issuer, own_key, x509.BasicConstraints(True, None)))
+        names = x509.SubjectAlternativeName(
+            map(x509.DNSName, ("service.test", "proxy.test", "localhost"))
+        )
         subject = x509.Name.from_rfc4514_string("CN=service.test")
         chain.write_bytes(
             issue(subject, key, *([names] if has_alternative_names else []))

@@ -11,6 +11,7 @@ from django.core.files.storage import FileSystemStorage, InMemoryStorage, Storag
 from django.utils.module_loading import import_string
 
 from objstore_core.base.install_hints import install_hint
+from objstore_core.base.outbound.verification import disable_strict_mode
 
 BACKENDS = {
     "filesystem": "django.core.files.storage.FileSystemStorage",
@@ -60,4 +61,5 @@ def _adjusted(kind: type[Storage]) -> type[Storage]:
             if issubclass(kind, ours):
                 return kind
             return ours if kind is base else type(kind.__name__, (kind, ours), {})
+    disable_strict_mode()  # the SDKs of Azure, Google and others make their own TLS contexts
     return kind

@@ -8,9 +8,11 @@ from typing import Any
 
 import requests
 from requests.adapters import HTTPAdapter
+from urllib3.util import create_urllib3_context
 
 from objstore_core.base.config import environment
 from objstore_core.base.outbound import policy
+from objstore_core.base.outbound.verification import without_strict_mode
 
 # requests itself loads the bundle that one of these names.
 _BUNDLE_VARIABLES = ("REQUESTS_CA_BUNDLE", "CURL_CA_BUNDLE")
@@ -44,6 +46,8 @@ class _Adapter(HTTPAdapter):
 
     @cached_property
     def _context(self) -> ssl.SSLContext:
+        if self._has_own_authorities:  # urllib3 loads them into it
+            return without_strict_mode(create_urllib3_context())
         return policy.tls_context(trusts_system=self._trusts_system)
 
     def send(self, request: Any, *args: Any, **options: Any) -> requests.Response:
@@ -55,7 +59,7 @@ class _Adapter(HTTPAdapter):
 
     def build_connection_pool_key_attributes(self, request: Any, *args: Any) -> Any:
         host, pool = super().build_connection_pool_key_attributes(request, *args)
-        if host["scheme"] == "https" and not self._has_own_authorities:
+        if host["scheme"] == "https":
             return host, {**pool, "ssl_context": self._context}
         return host, pool
 

@@ -24,6 +24,7 @@ from urllib3.util import create_urllib3_context
 
 from objstore_core.base.config import config, environment
 from objstore_core.base.io import strict_paths
+from objstore_core.base.outbound.verification import without_strict_mode
 
 MAX_CONNECT_S = 5
 _DEFAULT_PORTS = {"http": 80, "https": 443}
@@ -69,7 +70,7 @@ def connect_timeout_s(deadline_s: float) -> float:
 
 def tls_context(*, trusts_system: bool = True) -> ssl.SSLContext:
     """A new client context with `add_authorities`. It takes tens of milliseconds to load."""
-    context = create_urllib3_context()
+    context = without_strict_mode(create_urllib3_context())
     add_authorities(context, trusts_system=trusts_system)
     return context
 

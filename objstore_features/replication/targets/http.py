@@ -9,7 +9,9 @@ import asyncio
 import base64
 import hashlib
 import re
+import ssl
 from collections.abc import AsyncIterator, Mapping
+from functools import cache
 from html import unescape
 from urllib.parse import quote, urlencode
 
@@ -24,6 +26,7 @@ from objstore_core.base.errors import (
     StoreError,
 )
 from objstore_core.base.outbound import policy
+from objstore_core.base.outbound.verification import without_strict_mode
 from objstore_core.base.signing.sigv4 import UNSIGNED
 from objstore_core.base.signing.sigv4_client import Signer
 from objstore_features.replication.errors import Denied, Down, InvalidParts, Refused, Unavailable
@@ -115,9 +118,7 @@ class RemoteBucket:
         uses_tls = self._endpoint.startswith("https:")
         try:
             proxy = policy.proxy_for(self._endpoint)
-            # aiohttp has the system's authorities loaded already.
-            needs_context = config().outbound.ca_file and (uses_tls or (proxy and proxy.uses_tls))
-            tls = policy.tls_context() if needs_context else True
+            tls = _tls_context() if uses_tls or (proxy and proxy.uses_tls) else True
         except policy.BadSetting as error:
             raise Down(str(error)) from error
         self._tunnel_headers = proxy.headers if proxy else {}
@@ -235,3 +236,13 @@ def error_of(status: int, code: str, message: str) -> Exception:
     if code in ("InvalidPart", "InvalidPartOrder"):
         return InvalidParts(reason)
     return (Unavailable if status in _BUSY_STATUSES else Refused)(reason)
+
+
+def _tls_context() -> ssl.SSLContext:
+    return policy.tls_context() if config().outbound.ca_file else _system_context()
+
+
+@cache
+def _system_context() -> ssl.SSLContext:
+    """Shared, because loading the system's authorities would delay each run."""
+    return without_strict_mode(ssl.create_default_context())

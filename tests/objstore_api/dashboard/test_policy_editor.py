@@ -77,6 +77,19 @@ def test_built_statements_keep_the_text_and_take_effect(ui, api, bucket):
         assert ui.post("/ui/policy/build/", given | wrong).json().keys() == {"error"}
 
 
+@pytest.mark.parametrize(("depth", "is_refused"), [(32, False), (33, True), (5000, True)])
+def test_a_deeply_nested_text_is_not_indented(ui, api, bucket, depth, is_refused):
+    given = {"kind": "bucket", "bucket": bucket, "effect": "Allow", "actions": "download"}
+    text = '{"Id": ' + "[" * (depth - 1) + "]" * (depth - 1) + "}"
+
+    answer = ui.post(
+        "/ui/policy/build/", given | {"principal": api.new_user().user.name, "text": text}
+    )
+
+    assert answer.json().keys() == {"error" if is_refused else "text"}
+    assert ("nested too deeply" in str(answer.json())) == is_refused
+
+
 def test_explain_uses_unsaved_text_and_saves_nothing(ui, api, bucket):
     user = api.new_user(allow("PutObject", Effect="Deny"))
     request = {"action": "s3:PutObject", "key": "a", "bucket": bucket}

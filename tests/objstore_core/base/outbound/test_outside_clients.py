@@ -1,6 +1,8 @@
 """Every client of an outside service follows the policy, with a real proxy and a private CA."""
 
 import asyncio
+import subprocess
+import sys
 from contextlib import closing
 from uuid import uuid4
 
@@ -17,13 +19,17 @@ from objstore_core.kms.providers.base import ProviderError
 from objstore_core.tenants.iam import oidc, oidc_login
 from objstore_features.cdn.clients import http as cdn
 from objstore_features.events.senders import SENDERS, Destination, SendFailed
+from objstore_features.health import delivery, messages
+from objstore_features.health.addresses import Address
 from objstore_features.replication.errors import Down
 from objstore_features.replication.models import Remote
 from objstore_features.replication.peers import remotes
 from objstore_features.replication.peers.remote_client import CLIENT_ERRORS, RemoteClient
+from objstore_features.replication.targets import http as targets_http
 from objstore_features.replication.targets.http import RemoteBucket
 from tests.support.forward_proxy import PASSWORD, Authority, running_proxy, running_service
 from tests.support.issuer import new_key
+from tests.support.repository import REPOSITORY
 
 
 def webhook(service):
@@ -251,9 +257,9 @@ def test_an_unusable_setting_fails_the_request(client, service, monkeypatch, tmp
     assert "HTTPS_PROXY" in reasons
 
 
-# aiohttp reads the variable when it is imported.
-@pytest.mark.parametrize("client", [client for client in CLIENTS if client is not replication])
+@each_client
 def test_ssl_cert_file_is_trusted(client, service, authority, monkeypatch):
+    monkeypatch.setattr(targets_http, "_system_context", targets_http._system_context.__wrapped__)
     monkeypatch.setenv("SSL_CERT_FILE", str(authority.file))
     monkeypatch.delenv("REQUESTS_CA_BUNDLE")
 
@@ -328,6 +334,30 @@ def test_a_ca_file_of_one_service_replaces_all_others(
         client(service, **option(authority.file))
 
     assert service.requests
+
+
+def test_a_message_to_the_owner_trusts_only_the_named_authority(service, other_authority):
+    entry = (Address("a", f"https://localhost:{service.server_port}/"), messages.test_message())
+
+    with override(outbound={"ca_file": other_authority.file}):
+        delivery.send([entry])
+    assert service.requests == []
+    delivery.send([entry])
+    assert len(service.requests) == 1
+
+
+def test_the_library_of_another_storage_accepts_the_authority(service, authority):
+    program = f"""
+import requests
+from django.core.files.storage import Storage
+from objects.tiers.backends.opening import open_storage
+class Other(Storage): ...
+open_storage("__main__.Other", {{}})
+requests.get("https://localhost:{service.server_port}/", verify="{authority.file}", timeout=60)
+"""
+    subprocess.run([sys.executable, "-c", program], cwd=REPOSITORY, check=True)
+
+    assert len(service.requests) == 1
 
 
 def test_the_proxies_of_a_tier_replace_the_environments(service, proxy):

@@ -20,7 +20,7 @@ from objstore_core.base.settings.redis_url import RedisAddress
 from objstore_site import settings
 from objstore_site.embedded import programs
 from objstore_site.system.waiting import wait_until
-from tests.support.certificates import write_certificate
+from tests.support.forward_proxy import Authority
 from tests.support.local_store import free_ports
 
 PASSWORD = "secret;/@ +%41?#"
@@ -33,7 +33,7 @@ def server():
         port, tls = a.getsockname()[1], b.getsockname()[1]
     with tempfile.TemporaryDirectory() as directory:
         pem, unix = Path(directory, "server.pem"), Path(directory, "redis.sock")
-        write_certificate(pem)
+        ca = Authority(Path(directory)).file
         command = [
             programs.redis_server(), "--bind", "127.0.0.1", "--port", str(port), "--save", "",
             "--unixsocket", unix, "--requirepass", PASSWORD, "--tls-port", str(tls),
@@ -44,7 +44,7 @@ def server():
             try:
                 wait_until(lambda: accepts(tls) and unix.exists(), what="Redis", timeout_s=30)
                 pw = quote(PASSWORD, safe="")
-                yield {"port": port, "tls": tls, "ca": pem, "unix": unix, "pw": pw}
+                yield {"port": port, "tls": tls, "ca": ca, "unix": unix, "pw": pw}
             finally:
                 process.kill()
 
