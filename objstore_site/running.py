@@ -72,7 +72,9 @@ def read_servers(home: Path) -> Servers | None:
             return None
         raise ConfigurationError(f"{home} cannot be read: {why.strerror}") from why
     # A copy that lacks the lock file has the addresses of the original.
-    is_copy = not strict_paths.exists(runner_lock(home)) and (home / "location.json").exists()
+    is_copy = not strict_paths.exists(runner_lock(home)) and strict_paths.exists(
+        home / "location.json"
+    )
     if (is_copy and not has_runner(home)) or has_runner_exited(home):
         return None
     return Servers(

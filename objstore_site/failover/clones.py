@@ -71,7 +71,7 @@ def finish_swap(site: Site) -> None:
     data = site.home.database
     if (
         strict_paths.exists(verified(site))
-        and replaced(site).exists()
+        and strict_paths.exists(replaced(site))
         and not database_path.has_files(data)
     ):
         verified(site).rename(data)

@@ -193,7 +193,8 @@ def make_ready_to_start(site: Site) -> None:
     """Before each start of Patroni, which cannot continue a clone that was interrupted."""
     data = site.home.database
     # pg_basebackup writes the first of these files first, and the second last.
-    if strict_paths.exists(data / "backup_label") and not (data / "global" / "pg_control").exists():
+    first, last = data / "backup_label", data / "global" / "pg_control"
+    if strict_paths.exists(first) and not strict_paths.exists(last):
         discard(site)
     account = privileges.server_account()
     for directory in (site.home.database, site.postgres_sockets):

@@ -213,9 +213,8 @@ class Recloner:
             self._copying.cancel()
             await asyncio.gather(self._copying, return_exceptions=True)
             self._copying = None
-        if (
-            strict_paths.exists(clones.unfinished(self._site))
-            or clones.verified(self._site).exists()
+        if strict_paths.exists(clones.unfinished(self._site)) or strict_paths.exists(
+            clones.verified(self._site)
         ):
             await asyncio.to_thread(clones.discard_unused, self._site)
         self.is_cloning = False

@@ -86,7 +86,7 @@ class Home:
         except OSError as why:
             raise Complaint(f"The home {self.path} cannot be used: {why.strerror}.") from why
         free, needed = shutil.disk_usage(self.path).free, self.room_to_start
-        if strict_paths.exists(self.credentials) or (self.path / "drives.json").exists():
+        if strict_paths.exists(self.credentials) or strict_paths.exists(self.path / "drives.json"):
             needed = min(needed, ROOM_TO_RESTART)
         if free < needed:
             raise Complaint(

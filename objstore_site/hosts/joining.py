@@ -151,7 +151,7 @@ def join(
         known
         or has_files(home.database)
         or strict_paths.exists(files["node"])
-        or files["master"].exists()
+        or strict_paths.exists(files["master"])
     ):
         raise ConfigurationError(f"{config.home} already belongs to a store. Use an empty --home.")
     paths, zone = validate_drives(config.home, drives), _zone(zone)

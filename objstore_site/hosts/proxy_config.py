@@ -96,6 +96,7 @@ def _verified_name(backends: Sequence[Backend], authorities: str) -> str:
     with suppress(OSError, ValueError):
         for name in _own_names():
             context = without_strict_mode(ssl.create_default_context(cafile=authorities))
+            context.verify_flags &= ~ssl.VERIFY_X509_PARTIAL_CHAIN  # balancers need the root
             with suppress(ssl.SSLCertVerificationError):
                 for place in places:
                     with socket.create_connection((place.hostname, place.port or 0), 5) as plain:

@@ -37,7 +37,7 @@ def hand_over(home: Path, drives: Sequence[Path], account: Account) -> None:
             directory.mkdir(parents=True, exist_ok=True)
             if not directory.stat().st_mode & stat.S_IWOTH and directory != Path("/"):
                 os.chown(directory, account.uid, -1)
-    inner = (*strict_paths.glob(home, "keys/*"), *home.glob("drives/node-*"))
+    inner = (*strict_paths.glob(home, "keys/*"), *strict_paths.glob(home, "drives/node-*"))
     nested = [path for path in inner if not strict_paths.is_symlink(path.parent)]
     for path in (*contents.home_entries(home), *nested, *drives):
         with suppress(OSError):

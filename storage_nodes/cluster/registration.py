@@ -163,7 +163,9 @@ def refuse_unknown_data(identities: Mapping[Path, Identity | None]) -> None:
     if Drive.objects.filter(uuid__in=list(found)).exists():
         return
     for path in found.values():
-        if any(strict_paths.glob(path / JOURNAL, "*")) or any((path / SHARDS).glob("??/??/*")):
+        if any(strict_paths.glob(path / JOURNAL, "*")) or any(
+            strict_paths.glob(path / SHARDS, "??/??/*")
+        ):
             raise ConfigurationError(
                 f"{path} contains data unknown to this database. If the database was lost,"
                 " restore it with `objstore rebuild`. To discard the data, empty the"

@@ -230,9 +230,12 @@ def _with_verification(options: dict[str, Any]) -> dict[str, Any]:
     if mode is None:
         raise ConfigurationError("REDIS_URL: ssl_cert_reqs must be required, optional or none")
     check_hostname = mode != ssl.CERT_NONE and options.get("ssl_check_hostname", True)
+    excluded = list(options.get("ssl_exclude_verify_flags", ()))
+    if ssl.VERIFY_X509_STRICT not in options.get("ssl_include_verify_flags", ()):
+        excluded.append(ssl.VERIFY_X509_STRICT)  # see outbound/verification.py
     return {
         **options,
         "ssl_cert_reqs": mode,
         "ssl_check_hostname": check_hostname,
-        "ssl_exclude_verify_flags": [ssl.VERIFY_X509_STRICT],  # see outbound/verification.py
+        "ssl_exclude_verify_flags": excluded,
     }

@@ -11,6 +11,7 @@ from objstore_site.failover.base_backup import CloneError, Source
 from objstore_site.home import database_path
 from objstore_site.system.complaint import Complaint
 from tests.support.postgres_servers import execute
+from tests.support.small_faults import fail_lookups
 
 
 async def test_a_clone_that_is_behind_is_dropped_and_an_interrupted_swap_is_finished(
@@ -75,3 +76,15 @@ def test_a_database_on_a_mount_point_moves_into_a_directory_there(site, monkeypa
     assert site.home.database == mount / "data"
     assert {one.name for one in mount.iterdir()} == {"data", former.name, "lost+found"}
     assert {one.name for one in former.iterdir()} == {"global", "PG_VERSION"}
+
+
+def test_a_clone_whose_control_file_cannot_be_read_is_not_taken_for_unfinished(site, monkeypatch):
+    fill(data := site.home.database)
+    for name in ("backup_label", "global/pg_control"):
+        (data / name).touch()
+    fail_lookups(monkeypatch, data / "global/pg_control")
+
+    with pytest.raises(OSError, match="Input/output"):
+        data_directory.make_ready_to_start(site)
+
+    assert (data / "PG_VERSION").read_text() == "16"
