@@ -6,6 +6,7 @@ noisy tenant alternate.
 
 import argparse
 import asyncio
+import multiprocessing
 import statistics
 import time
 from collections import Counter
@@ -66,7 +67,7 @@ def measure(store: LocalStore, limit: int, rounds: int, seconds: float) -> None:
     store.manage("tenant", "set", "noisy", "--rate-limit", str(limit))
     wait_until_idle(store.home)
     ratios = []
-    with ProcessPoolExecutor(1) as pool:
+    with ProcessPoolExecutor(1, multiprocessing.get_context("fork")) as pool:
         for _ in range(rounds):
             alone = p99_ms(load(quiet, "quiet", QUIET_RATE, seconds))
             started = time.monotonic()

@@ -73,6 +73,10 @@ OUTSIDE_PLACES = "workers.helpers.outside.place_names"
 SOURCE_STREAM = "objstore_features.switching.reading.SourceStream"
 RECORDED_PROBLEMS = "objstore_site.status.records.problems"
 
+# ArrayField and GinIndex work without django.contrib.postgres, whose type lookups would add
+# queries to the first connection of each process.
+SILENCED_SYSTEM_CHECKS = ["postgres.E005"]
+
 MIDDLEWARE = [
     "django.middleware.security.SecurityMiddleware",
     "objstore_api.dashboard.middleware.SecurityHeaders",

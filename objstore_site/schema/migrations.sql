@@ -66,7 +66,7 @@ CREATE INDEX "django_admin_log_user_id_c564eba6" ON "django_admin_log" ("user_id
 
 -- migration contenttypes.0002_remove_content_type_name
 ALTER TABLE "django_content_type" ALTER COLUMN "name" DROP NOT NULL;
-ALTER TABLE "django_content_type" DROP COLUMN "name" CASCADE;
+ALTER TABLE "django_content_type" DROP COLUMN "name";
 
 -- migration auth.0002_alter_permission_name_max_length
 ALTER TABLE "auth_permission" ALTER COLUMN "name" TYPE varchar(255);
@@ -120,10 +120,10 @@ CREATE INDEX "axes_accesslog_username_df93064b_like" ON "axes_accesslog" ("usern
 -- migration axes.0004_auto_20181024_1538
 
 -- migration axes.0005_remove_accessattempt_trusted
-ALTER TABLE "axes_accessattempt" DROP COLUMN "trusted" CASCADE;
+ALTER TABLE "axes_accessattempt" DROP COLUMN "trusted";
 
 -- migration axes.0006_remove_accesslog_trusted
-ALTER TABLE "axes_accesslog" DROP COLUMN "trusted" CASCADE;
+ALTER TABLE "axes_accesslog" DROP COLUMN "trusted";
 
 -- migration axes.0007_alter_accessattempt_unique_together
 ALTER TABLE "axes_accessattempt" ADD CONSTRAINT "axes_accessattempt_username_ip_address_user_agent_8ea22282_uniq" UNIQUE ("username", "ip_address", "user_agent");

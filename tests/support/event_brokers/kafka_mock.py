@@ -80,6 +80,7 @@ class Kafka(Broker):
         context = ssl.create_default_context(ssl.Purpose.CLIENT_AUTH, cafile=self.home / "ca_cert")
         context.load_cert_chain(self.home / "client_cert", self.home / "client_key")
         context.verify_mode = ssl.CERT_REQUIRED
+        context.verify_flags &= ~ssl.VERIFY_X509_STRICT
 
         def decrypt(client):
             with context.wrap_socket(client, server_side=True) as secured:

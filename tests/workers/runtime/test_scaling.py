@@ -18,7 +18,8 @@ from objstore_site.processes.worker_pools import prefork_options
 from workers.runtime import scaling
 
 scaling.SHRINK_AFTER_S = scaling.CHECK_EVERY_S = 0.2
-barrier, queue, directory = multiprocessing.Barrier(2), uuid.uuid4().hex, pathlib.Path(sys.argv[1])
+barrier = multiprocessing.get_context("fork").Barrier(2)  # the default starts a helper process
+queue, directory = uuid.uuid4().hex, pathlib.Path(sys.argv[1])
 
 @app.task(name="meet")
 def meet():
