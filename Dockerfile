@@ -34,7 +34,7 @@ RUN apt-get update && apt-get install --yes --no-install-recommends curl libnss-
  && apt-get clean && rm -rf /var/lib/apt/lists/*
 RUN useradd --system --uid 900 --create-home --home-dir /var/lib/objstore objstore
 # pip compiles what it installs, but the base image has no bytecode for the standard library.
-RUN python -m compileall -q -x '/(tests?|site-packages)/' "$(python -c 'import sysconfig; print(sysconfig.get_path("stdlib"))')"
+RUN python -m compileall -q -x '/(tests?|site-packages|idlelib|tkinter|turtledemo|pydoc_data)/' "$(python -c 'import sysconfig; print(sysconfig.get_path("stdlib"))')"
 WORKDIR /opt/objstore
 COPY manage.py ./
 ENV PATH=/opt/objstore/bin:/opt/objstore/.venv/bin:$PATH \

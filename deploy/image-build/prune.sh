@@ -12,6 +12,8 @@ for prefix in servers servers-etcd-*/ mc; do
     rm -rf "$prefix"/{include,man,share/{doc,info,locale,man},lib/{*.a,cmake,pgxs,pkgconfig}}
 done
 rm -f servers/bin/redis-benchmark servers-etcd-*/bin/etcdctl
+# The tools of libraries that PostgreSQL links to.
+rm -rf servers/bin/openssl servers/sbin
 
 packages=$(bin/python -c 'import sysconfig; print(sysconfig.get_path("purelib"))')
 (
@@ -25,7 +27,7 @@ packages=$(bin/python -c 'import sysconfig; print(sysconfig.get_path("purelib"))
     rm -rf botocore/data/!(s3|iam|sts|sso|sso-oidc|signin)/
     # Arrow's RPC framework, and what only builds or tests need.
     rm -rf pyarrow/{include,src,tests,*flight*}
-    rm -rf django/contrib/gis
+    rm -rf django/contrib/gis django/db/backends/{mysql,oracle}
     # Only pip and Celery's interactive shell need these, and they can start without bytecode.
     find pip prompt_toolkit wcwidth -name '*.pyc' -delete
     # Thumbnails need no AVIF, fonts or colour profiles.
