@@ -9,9 +9,11 @@ import sys
 import threading
 from concurrent.futures import ThreadPoolExecutor
 from functools import partial
+from pathlib import Path
 
 import pytest
 
+from objstore_site.embedded import programs
 from tests.support.accounts import client_for
 from tests.support.hosts import cluster_of_hosts
 from tests.support.local_store import wait_for
@@ -30,8 +32,28 @@ def check_out(release, directory):
     compileall.compile_dir(directory, rx=re.compile(f"^{directory}/tests/"), quiet=1)
 
 
-def run_from(host, directory):
+def install_as_released(release, directory):
+    """Return a Python 3.11 with the libraries that the release pinned, and our servers."""
+    base, environment = Path(sys.prefix, "python-3.11"), Path(sys.prefix, f"release-{release}")
+    python = environment / "bin/python"
+    assert not programs.fetch(base, ["python 3.11.*"])
+    subprocess.run([base / "bin/python", "-m", "venv", environment], check=True)
+    pins = directory / "requirements/base.txt"
+    subprocess.run(
+        [python, "-m", "pip", "install", "-q", "--prefer-binary", "-r", pins], check=True
+    )
+    programs.etcd()
+    for servers in (programs.FETCHED, programs.ETCD_FETCHED):
+        if not (link := environment / servers.name).exists():
+            link.symlink_to(servers)
+    # 0.5.0 needs this name, which conda-forge's builds lack.
+    (directory / "sitecustomize.py").write_text("import socket\nsocket.TCP_NOTSENT_LOWAT = 25\n")
+    return str(python)
+
+
+def run_from(host, directory, python=sys.executable):
     host.directory = directory
+    host.run_command[0] = host.manage_command[0] = python
     host._settings["PYTHONPATH"] = str(directory)
 
 
@@ -80,10 +102,11 @@ def upgrade(host):
 @pytest.mark.parametrize("release", ["b1a71524", "afb25c72"])
 def test_no_request_fails_while_a_highly_available_cluster_is_upgraded(tmp_path, release):
     check_out(release, tmp_path)
+    python = install_as_released(release, tmp_path)
     with cluster_of_hosts() as cluster:
         first, second, third = hosts = [cluster.new_host() for _ in range(3)]
         for host in hosts:
-            run_from(host, tmp_path)
+            run_from(host, tmp_path, python)
         first.manage("cluster", "init", "--address", first.address, "--zone", first.zone)
         first.run_command += map(str, first.drives)
         first.start()
