@@ -81,7 +81,7 @@ class KeepingRewind(Rewind):
     @property
     def enabled(self) -> bool:
         mark = self._postgresql.config.get("no_rewind_if_exists")
-        is_kept = (mark and os.path.exists(mark)) or self._postgresql.name in _awaited()
+        is_kept = (mark and _may_exist(mark)) or self._postgresql.name in _awaited()
         return super().enabled and not is_kept
 
 
@@ -135,6 +135,14 @@ class KeepingSlotsHandler(SlotsHandler):
         for slot in map(slot_name_from_member_name, _awaited()):
             slots.pop(slot, None)
         super()._drop_incorrect_slots(cluster, slots)
+
+
+def _may_exist(path: str) -> bool:
+    try:
+        os.stat(path)
+    except OSError as error:
+        return not isinstance(error, FileNotFoundError)
+    return True
 
 
 def _awaited() -> set[str]:

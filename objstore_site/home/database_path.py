@@ -24,7 +24,8 @@ def locate(entry: Path) -> Path:
     place = _followed(entry)
     if os.path.exists(place / _MARK):
         return place
-    return place / _NESTED if os.path.isdir(place / _NESTED) or _is_mount(place) else place
+    is_free_mount = not strict_paths.may_exist(place / _MARK) and _is_mount(place)
+    return place / _NESTED if os.path.isdir(place / _NESTED) or is_free_mount else place
 
 
 def is_on_mount_point(entry: Path) -> bool:
@@ -87,7 +88,7 @@ def exchange(one: Path, other: Path) -> None:
 def finish_exchange(entry: Path) -> None:
     """Complete or undo an interrupted `exchange`. The caller holds the home's lock."""
     data = locate(entry)
-    if not os.path.isdir(incoming := _incoming(data)):
+    if not strict_paths.is_dir(incoming := _incoming(data)):
         return
     if strict_paths.exists(data / _MARK):
         shutil.rmtree(incoming)  # it never replaced the database, and would become outdated

@@ -166,7 +166,7 @@ def _is_continued_by(journal: history.History, connection: Connection) -> bool:
 
 def require_clean_stop(data: Path) -> None:
     """Raises `BackupError` if a member's database, killed or still running, may have more."""
-    if os.path.exists(data / "postmaster.pid"):
+    if strict_paths.may_exist(data / "postmaster.pid"):
         raise BackupError(
             "No primary is running, and this host's database was not stopped cleanly, so it may"
             " hold changes that the journal lacks. Nothing was restored. First start the hosts or"

@@ -43,7 +43,9 @@ def install_as_released(release, directory):
         [python, "-m", "pip", "install", "-q", "--prefer-binary", "-r", pins], check=True
     )
     programs.etcd()
-    for servers in (programs.FETCHED, programs.ETCD_FETCHED):
+    unpinned = programs.FETCHED.with_name("servers-etcd")  # where 0.3.0 keeps it
+    assert not programs.fetch(unpinned, ["etcd 3.*"])
+    for servers in (programs.FETCHED, programs.ETCD_FETCHED, unpinned):
         if not (link := environment / servers.name).exists():
             link.symlink_to(servers)
     # 0.5.0 needs this name, which conda-forge's builds lack.

@@ -18,6 +18,14 @@ def exists(path: Path) -> bool:
     return _mode(path) is not None
 
 
+def may_exist(path: Path) -> bool:
+    """False only if the path is known to be missing."""
+    try:
+        return exists(path)
+    except OSError:
+        return True
+
+
 def is_dir(path: Path) -> bool:
     return stat.S_ISDIR(_mode(path) or 0)
 

@@ -64,3 +64,11 @@ def test_a_listing_skips_the_directories_of_other_users(tree, monkeypatch):
     for pattern in ("*/b/one.json", "*/*/*.json"):
         found = [path.relative_to(tree) for path in strict_paths.glob(tree, pattern)]
         assert found == [Path("c1/b/one.json")]
+
+
+def test_a_path_may_exist_unless_it_is_known_to_be_missing(tree, monkeypatch):
+    fail_lookups(monkeypatch, tree / "a")
+
+    found = [strict_paths.may_exist(tree / name) for name in ("file", "a/unknown", "absent")]
+
+    assert found == [True, True, False]

@@ -88,3 +88,11 @@ def test_a_clone_whose_control_file_cannot_be_read_is_not_taken_for_unfinished(s
         data_directory.make_ready_to_start(site)
 
     assert (data / "PG_VERSION").read_text() == "16"
+
+
+def test_a_database_on_a_mount_point_is_found_despite_an_io_error(root, monkeypatch):
+    fill(mount := root / "disk")
+    monkeypatch.setattr(database_path, "_is_mount", lambda path: path == mount)
+    fail_lookups(monkeypatch, mount / "PG_VERSION")
+
+    assert database_path.locate(mount) == mount
