@@ -51,11 +51,12 @@ def describe(config: Config, drives: Sequence[Path]) -> Greeting:
         state = State.INCOMPLETE
     elif os.path.exists(config.nodes.key_file):
         is_unfinished = founding.is_marked(home) and not (roster and roster.revision)
-        was_member = os.path.exists(home / "keys/host.json") or roster is not None
+        was_member = strict_paths.may_exist(home / "keys/host.json") or roster is not None
         state = State.INCOMPLETE if was_member and not is_unfinished else State.SINGLE
     else:
         has_data = store or has_files(Home(home).database) or any(map(_has_entries, responsive))
-        state = State.INCOMPLETE if has_data or len(responsive) < len(drives) else State.EMPTY
+        is_hidden = len(responsive) < len(drives) or strict_paths.may_exist(config.nodes.key_file)
+        state = State.INCOMPLETE if has_data or is_hidden else State.EMPTY
     hosts, address = founding.listed_hosts(config), config.cluster.listed_as
     has_database = os.path.exists(Home(home).database / "PG_VERSION")
     return Greeting(

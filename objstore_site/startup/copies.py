@@ -12,6 +12,7 @@ from pathlib import Path
 
 from objstore_core.base.config import Config
 from objstore_core.base.errors import ConfigurationError
+from objstore_core.base.io import strict_paths
 from objstore_core.base.namespace import JOINED_FILE
 from objstore_site import locks
 from objstore_site.home import database_path, location
@@ -118,7 +119,7 @@ def describe(config: Config, found: Relocation | None) -> CopyFacts | None:
     return CopyFacts(
         original=found.former,
         shares_database_files=shares_files,
-        shares_membership=any(map(os.path.exists, signs)),
+        shares_membership=any(map(strict_paths.may_exist, signs)),
         shares_servers=bool(recorded and given & {recorded.database_server, recorded.redis_server}),
     )
 

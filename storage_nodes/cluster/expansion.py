@@ -17,6 +17,7 @@ from objstore_core.base.errors import (
     InvalidRequest,
     NodeUnreachable,
 )
+from objstore_core.base.io import strict_paths
 from objstore_core.jobs.catalogue import REBALANCE
 from objstore_core.jobs.enqueue import enqueue
 from objstore_core.tenants import audit
@@ -45,7 +46,7 @@ def add_drive(
         raise InvalidArgument(
             f"{directory!r} is not a directory. Mount the disk there, or create it."
         )
-    was_formatted = os.path.exists(path / IDENTITY)
+    was_formatted = strict_paths.may_exist(path / IDENTITY)
     known = _registered_at(path)
     if known and not was_formatted:
         raise InvalidRequest(f"Drive {known.pk} belongs at {path}. Mount it, or remove it first.")

@@ -22,6 +22,7 @@ from objstore_site.home import location, membership
 from objstore_site.home.directory import Home
 from objstore_site.home.drives import remembered_drives
 from objstore_site.hosts import joining, start_command
+from objstore_site.startup import copies
 from objstore_site.startup.facts import Invocation
 from objstore_site.startup.gathering import gather
 from objstore_site.startup.planning import Step, decide
@@ -29,6 +30,7 @@ from objstore_site.startup.refusals import Reason
 from objstore_site.system.complaint import Complaint
 from storage_nodes.volumes.mounts import Position
 from tests.support.hosts import loopback_network
+from tests.support.small_faults import fail_lookups
 
 
 class Hosts:
@@ -304,3 +306,17 @@ def test_a_retired_password_is_not_taken_even_from_the_primary(hosts, is_roster_
 
     assert start_second(hosts, is_roster_damaged).membership.password == "cd" * 24
     assert own_home.has_retired_password(hosts.second, hosts.ask().invitation)
+
+
+def test_a_host_whose_key_cannot_be_looked_up_is_not_empty(hosts, monkeypatch):
+    third = hosts.config(3)
+    fail_lookups(monkeypatch, third.nodes.key_file)
+
+    assert hosts.greeting(third).state is State.INCOMPLETE
+
+
+def test_a_copy_whose_membership_cannot_be_looked_up_counts_as_a_member(hosts, monkeypatch):
+    found = copies.Relocation(hosts.first.home, is_copy=True, drives={})
+    fail_lookups(monkeypatch, hosts.second.home / "keys/host.json")
+
+    assert copies.describe(hosts.second, found).shares_membership

@@ -3,6 +3,7 @@
 import shutil
 from dataclasses import replace
 from datetime import timedelta
+from unittest.mock import Mock
 
 import pytest
 from django.core.management.base import CommandError
@@ -15,6 +16,7 @@ from objstore_core.base import notices
 from objstore_core.base.config import config, override
 from objstore_core.base.errors import (
     ConfigurationError,
+    InvalidArgument,
     InvalidRequest,
 )
 from objstore_core.jobs import instance
@@ -37,6 +39,7 @@ from storage_nodes.policy import policy
 from storage_nodes.volumes.fingerprints import birth_ns
 from tests.objstore_site.home.drives.conftest import prepare
 from tests.support.commands import run, run_json
+from tests.support.small_faults import fail_lookups
 
 pytestmark = pytest.mark.django_db
 
@@ -381,3 +384,19 @@ def test_a_drive_that_was_not_copied_gets_a_path_in_the_copy(home, tmp_path):
 
     assert Drive.objects.get(pk=lost.pk).path == str(stand_in)
     assert "drive add" in replacement.advice(lost.pk, str(stand_in), "gone", "")[1]
+
+
+def test_a_refused_drive_keeps_an_identity_that_could_not_be_looked_up(
+    single, tmp_path, monkeypatch
+):
+    node, path = Node.objects.get(), tmp_path / "added"
+    expansion.add_directory(node, path, 1)
+    Drive.objects.filter(path=str(path)).update(path=str(tmp_path / "former"))
+    identity = (path / IDENTITY).read_bytes()
+    monkeypatch.setattr(expansion, "_ask", Mock(side_effect=[None, InvalidArgument("refused")]))
+    fail_lookups(monkeypatch, path / IDENTITY)
+
+    with pytest.raises(InvalidArgument, match="refused"):
+        expansion.add_drive(str(path), node_name=node.name, actor="test")
+
+    assert (path / IDENTITY).read_bytes() == identity
