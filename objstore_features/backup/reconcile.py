@@ -7,17 +7,16 @@ needs has its name back before one runs again.
 from __future__ import annotations
 
 import asyncio
+import os
 from collections.abc import Sequence
 from dataclasses import dataclass, field
 from datetime import UTC, datetime
-from pathlib import Path
 from typing import Any
 from uuid import UUID
 
 from objects.tiers import remote
 from objstore_core.base.db.conninfo import Connection
 from objstore_core.base.errors import StoreError
-from objstore_core.base.io import strict_paths
 from objstore_core.jobs.catalogue import COLLECT, COLLECT_REMOTE
 from storage_nodes.journal.rebuild import directories as drives
 from storage_nodes.journal.rebuild.directories import Directory
@@ -173,7 +172,8 @@ def _lost_minio_files(connection: Connection) -> list[UUID]:
     lost = []
     for (roots,) in connection.execute("SELECT paths FROM minio_volume").fetchall():
         for version, source in connection.cursor().stream(_ON_MINIO_VOLUME):
-            if not any(strict_paths.may_exist(Path(f"{root}/{source}/xl.meta")) for root in roots):
+            # An unreadable drive is no proof of a copy, and a reported loss pauses collection.
+            if not any(os.path.exists(f"{root}/{source}/xl.meta") for root in roots):
                 lost.append(version)
     return lost
 

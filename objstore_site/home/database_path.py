@@ -24,7 +24,9 @@ def locate(entry: Path) -> Path:
     place = _followed(entry)
     if os.path.exists(place / _MARK):
         return place
-    is_free_mount = not strict_paths.may_exist(place / _MARK) and _is_mount(place)
+    # The mount point may also hold former databases, so it counts as one only on evidence.
+    is_direct = strict_paths.may_exist(place / _MARK) and os.path.isdir(place / "global")
+    is_free_mount = not is_direct and _is_mount(place)
     return place / _NESTED if os.path.isdir(place / _NESTED) or is_free_mount else place
 
 
@@ -88,8 +90,14 @@ def exchange(one: Path, other: Path) -> None:
 def finish_exchange(entry: Path) -> None:
     """Complete or undo an interrupted `exchange`. The caller holds the home's lock."""
     data = locate(entry)
-    if not strict_paths.is_dir(incoming := _incoming(data)):
-        return
+    try:
+        if not strict_paths.is_dir(incoming := _incoming(data)):
+            return
+    except OSError as error:
+        raise Complaint(
+            f"The disk of {entry} cannot be read: {error.strerror}. Check it or, if it is lost"
+            " or no longer used, unmount it or remove the link to it."
+        ) from None
     if strict_paths.exists(data / _MARK):
         shutil.rmtree(incoming)  # it never replaced the database, and would become outdated
     else:

@@ -7,6 +7,7 @@ import posixpath
 import socket
 import threading
 from contextlib import AbstractContextManager, suppress
+from pathlib import Path
 from typing import Any
 
 import paramiko
@@ -15,7 +16,7 @@ from django.core.files.base import File
 from paramiko.hostkeys import HostKeyEntry, InvalidHostKey
 from storages.backends.sftpstorage import SFTPStorage
 
-from objstore_core.base.io import deadline
+from objstore_core.base.io import deadline, strict_paths
 
 _CONNECT_TIMEOUT_S = 10
 # For each server. By default, OpenSSH drops connections while ten others have not logged in yet.
@@ -74,7 +75,7 @@ class TierSFTPStorage(SFTPStorage):  # type: ignore[misc]  # django-storages has
             key = _parsed(self.host_key)
             entry = self.host if port == 22 else f"[{self.host}]:{port}"
             self._ssh.get_host_keys().add(entry, key.get_name(), key)
-        elif os.path.exists(known_hosts):
+        elif _may_list_hosts(known_hosts):
             self._ssh.load_system_host_keys(known_hosts)
         with _handshakes.setdefault((self.host, port), threading.Semaphore(MAX_HANDSHAKES)):
             self._socket = socket.create_connection((self.host, port), _CONNECT_TIMEOUT_S)
@@ -130,6 +131,14 @@ class _UnknownKeyPolicy(paramiko.MissingHostKeyPolicy):  # type: ignore[misc]
 
 def _text(key: Any) -> str:
     return f"{key.get_name()} {key.get_base64()}"
+
+
+def _may_list_hosts(path: str) -> bool:
+    """An I/O error is raised, because it must not make a known server a new one."""
+    try:
+        return strict_paths.exists(Path(path))
+    except PermissionError:  # a service may have inherited another user's HOME
+        return False
 
 
 def _parsed(text: str) -> Any:

@@ -17,6 +17,7 @@ from objstore_core.base.names import random_hex
 from tests.support.in_process.tiered import CONTENT, Tiered, collect, run_pass
 from tests.support.nodes import wait_until
 from tests.support.sftp import new_host_key, sftp_server
+from tests.support.small_faults import fail_lookups
 
 
 @pytest.fixture
@@ -125,3 +126,14 @@ def test_many_calls_at_once_log_in_a_few_at_a_time(server, monkeypatch):
     bridge.run(check_all())
 
     assert max(seen) <= sftp.MAX_HANDSHAKES
+
+
+def test_unreadable_known_hosts_do_not_make_a_server_a_new_one(server, monkeypatch):
+    storage = sftp.TierSFTPStorage(**server.options)
+    storage.trusts_first_key = True
+    fail_lookups(monkeypatch, server.root / "known_hosts")
+
+    with pytest.raises(OSError, match="Input/output"):
+        storage.interruptible()
+
+    assert server.logins == 0

@@ -96,3 +96,19 @@ def test_a_database_on_a_mount_point_is_found_despite_an_io_error(root, monkeypa
     fail_lookups(monkeypatch, mount / "PG_VERSION")
 
     assert database_path.locate(mount) == mount
+
+
+def test_an_io_error_does_not_make_a_mount_point_of_former_databases_one(root, monkeypatch):
+    fill((mount := root / "disk") / "data.former")
+    monkeypatch.setattr(database_path, "_is_mount", lambda path: path == mount)
+    fail_lookups(monkeypatch, mount / "PG_VERSION")
+
+    assert database_path.locate(mount) == mount / "data"
+
+
+def test_a_dead_disk_under_an_exchange_is_named(root, monkeypatch):
+    (entry := root / "postgresql").symlink_to(root / "disk/pg")
+    fail_lookups(monkeypatch, root / "disk")
+
+    with pytest.raises(Complaint, match="postgresql cannot be read: Input/output"):
+        database_path.finish_exchange(entry)
