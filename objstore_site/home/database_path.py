@@ -24,10 +24,17 @@ def locate(entry: Path) -> Path:
     place = _followed(entry)
     if os.path.exists(place / _MARK):
         return place
-    # The mount point may also hold former databases, so it counts as one only on evidence.
-    is_direct = strict_paths.may_exist(place / _MARK) and os.path.isdir(place / "global")
-    is_free_mount = not is_direct and _is_mount(place)
-    return place / _NESTED if os.path.isdir(place / _NESTED) or is_free_mount else place
+    if os.path.isdir(place / _NESTED) or (_is_mount(place) and not _lists_database(place)):
+        return place / _NESTED
+    return place
+
+
+def _lists_database(directory: Path) -> bool:
+    """A listing shows a database even if the inodes of its files cannot be read."""
+    try:
+        return _MARK in os.listdir(directory)
+    except OSError as error:
+        return isinstance(error, PermissionError)  # a database's directory is private
 
 
 def is_on_mount_point(entry: Path) -> bool:
@@ -93,6 +100,8 @@ def finish_exchange(entry: Path) -> None:
     try:
         if not strict_paths.is_dir(incoming := _incoming(data)):
             return
+    except PermissionError:
+        raise
     except OSError as error:
         raise Complaint(
             f"The disk of {entry} cannot be read: {error.strerror}. Check it or, if it is lost"

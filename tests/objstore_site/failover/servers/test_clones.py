@@ -93,7 +93,8 @@ def test_a_clone_whose_control_file_cannot_be_read_is_not_taken_for_unfinished(s
 def test_a_database_on_a_mount_point_is_found_despite_an_io_error(root, monkeypatch):
     fill(mount := root / "disk")
     monkeypatch.setattr(database_path, "_is_mount", lambda path: path == mount)
-    fail_lookups(monkeypatch, mount / "PG_VERSION")
+    for name in ("PG_VERSION", "global"):
+        fail_lookups(monkeypatch, mount / name)
 
     assert database_path.locate(mount) == mount
 
