@@ -21,7 +21,7 @@ from objstore_core.base.request_context import acting_as
 from objstore_core.base.settings.flags import consume_flags
 from objstore_core.django_helpers.commands import command_context
 from objstore_site.command_line import catalogue, guard
-from objstore_site.home import last_run, membership, minio_settings
+from objstore_site.home import last_run, membership, minio_settings, record
 from objstore_site.running import reach_running_store
 from objstore_site.startup import copies
 
@@ -80,6 +80,13 @@ def main() -> None:
         sys.exit(f"The configuration cannot be used: {pasteable.text(why.message)}")
     except OperationalError as why:
         sys.exit(f"The database is unreachable: {why}")
+    except PermissionError as why:
+        if why.filename is None:
+            raise
+        sys.exit(
+            f"{why.filename}: {why.strerror}. Check its permissions, and run this command as the"
+            " store's user."
+        )
 
 
 def _load_django(arguments: list[str]) -> None:
@@ -121,9 +128,11 @@ def _refuse_without_store(arguments: list[str]) -> None:
     django.setup()
     if arguments[0] not in get_commands():
         return  # Django reports it and suggests the closest name.
+    start = f"`{pasteable.command('objstore run')}`"
+    if record.is_marked(config().home):
+        start = "the same server command as before"
     sys.exit(
-        f"No store is running in {config().home}. Start it with"
-        f" `{pasteable.command('objstore run')}`, or name it"
+        f"No store is running in {config().home}. Start it with {start}, or name it"
         " with --home, --config, OBJSTORE_HOME or DATABASE_URL."
     )
 

@@ -1,5 +1,6 @@
 """A clone replaces a data directory only if it is whole and not behind, wherever that lies."""
 
+import errno
 import shutil
 from collections import namedtuple
 
@@ -105,6 +106,14 @@ def test_an_io_error_does_not_make_a_mount_point_of_former_databases_one(root, m
     fail_lookups(monkeypatch, mount / "PG_VERSION")
 
     assert database_path.locate(mount) == mount / "data"
+
+
+def test_a_disk_that_the_user_may_not_read_is_not_called_dead(root, monkeypatch):
+    (entry := root / "postgresql").symlink_to(root / "disk/pg")
+    fail_lookups(monkeypatch, root / "disk", errno.EACCES)
+
+    with pytest.raises(PermissionError):
+        database_path.finish_exchange(entry)
 
 
 def test_a_dead_disk_under_an_exchange_is_named(root, monkeypatch):
