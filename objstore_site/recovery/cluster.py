@@ -65,7 +65,7 @@ class FromBackup:
             restored_to=self.to or entry.until,
             trash_reaches_back_to=datetime.fromtimestamp(purged, UTC) if purged else None,
             data_directory=survey.site.home.database,
-            warning=consequence(self.to, self.restore_access),
+            warning=consequence(self.to, self.restore_access, accept_gaps=self.accept_gaps),
         )
 
     def __call__(self, site: Site, nodes: Sequence[str]) -> None:

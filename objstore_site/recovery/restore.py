@@ -36,6 +36,10 @@ ACCESS_WARNING = (
     " again. Later object locks and legal holds stay."
 )
 PROTECTION_STAYS = "Access, object locks and legal holds stay as they are now."
+_EXCEPT_IN_GAPS = (
+    "Revocations and locks in a gap of the journal are an exception: --accept-gaps gives them up."
+    " If a gap is reported, repeat them before clients return."
+)
 ROLLS_FORWARD = "It is then rolled forward from the journal."
 _CONVERTED = "Objects of MinIO that were deleted before their conversion cannot be brought back."
 _AUDIT = "INSERT INTO audit (actor, action, subject, detail) VALUES (%s, 'backup.restore', %s, %s)"
@@ -105,7 +109,7 @@ def restore_into(
             restored_to=to or entry.until,
             trash_reaches_back_to=reconcile.trash_horizon(directories),
             data_directory=data,
-            warning=consequence(to, restore_access),
+            warning=consequence(to, restore_access, accept_gaps=accept_gaps),
         )
         say(f"Backup {entry.id} ({entry.state}) restores to {time_text(result.restored_to)}.")
         say(describe_horizon(result))
@@ -159,11 +163,12 @@ def _keep_old(result: Restored) -> None:
         result.old_data_directory = data.rename(f"{data}.before-restore-{stamp}")
 
 
-def consequence(to: datetime | None, restore_access: bool) -> str:
+def consequence(to: datetime | None, restore_access: bool, *, accept_gaps: bool = False) -> str:
     """What the operator should know of a restore before it."""
     if to is None:
         return ROLLS_FORWARD
-    return ACCESS_WARNING if restore_access else PROTECTION_STAYS
+    text = ACCESS_WARNING if restore_access else PROTECTION_STAYS
+    return f"{text} {_EXCEPT_IN_GAPS}" if accept_gaps else text
 
 
 def lock_stopped_home() -> Path:

@@ -37,6 +37,15 @@ def test_other_times_are_refused(text):
         parse_time(text)
 
 
+@pytest.mark.parametrize("restore_access", [False, True])
+def test_no_protection_is_promised_for_a_gap_in_the_journal(restore_access):
+    promise = restore.consequence(clock.now(), restore_access)
+    limited = restore.consequence(clock.now(), restore_access, accept_gaps=True)
+
+    assert "gap" not in promise
+    assert limited.startswith(f"{promise} Revocations and locks in a gap")
+
+
 def test_root_is_refused_on_another_users_store(tmp_path, monkeypatch):
     if os.geteuid() == 0:
         os.chown(tmp_path, 4242, 4242)
