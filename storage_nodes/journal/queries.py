@@ -33,7 +33,14 @@ _STRAYS = 10_000
 # Between two fetches lie writes to drives. Holding no transaction id, it holds up nobody.
 PATIENCE = {"idle_in_transaction_session_timeout": 600_000}
 
-STATE = """
+# The release that took a backup must be able to read the journal. A restore with that release
+# would otherwise lose the later revocations and locks. A rebuilt database has no such backup.
+_HAS_BACKUP_OF_VERSION_1 = """
+SELECT FROM backup WHERE finished BETWEEN (SELECT min(applied) FROM django_migrations) AND (
+    SELECT min(applied) FROM django_migrations
+     WHERE app = 'storage_nodes' AND name = '0025_journal_version_and_purge_time')
+"""
+STATE = f"""
 SELECT lineage, origin, origin = journal_origin() AND NOT EXISTS (
            SELECT FROM drive_coverage c WHERE c.state = 'ahead' AND c.lineage = s.lineage),
        number, xid::text, s.id, snapshot,
@@ -41,9 +48,10 @@ SELECT lineage, origin, origin = journal_origin() AND NOT EXISTS (
        coalesce(snapshot_at NOT BETWEEN now() - interval '1 day' AND now(), true),
        coalesce(tended NOT BETWEEN now() - make_interval(secs => %(tend_s)s) AND now(), true),
        schema.id, snapshot_schema IS DISTINCT FROM snapshot || '/' || schema.id,
-       EXISTS (SELECT FROM journal_placement WHERE drives = '{}' AND last_number >= snapshot),
+       EXISTS (SELECT FROM journal_placement WHERE drives = '{{}}' AND last_number >= snapshot),
        (SELECT coalesce(min(journal_version), 1) FROM node
-         WHERE id IN (SELECT node_id FROM drive WHERE state <> 'removed'))
+         WHERE id IN (SELECT node_id FROM drive WHERE state <> 'removed')
+           AND NOT EXISTS ({_HAS_BACKUP_OF_VERSION_1}))
 FROM journal_state s, (SELECT md5(%(tables)s || max(id)) AS id FROM django_migrations) schema
 """
 # Its snapshot is still to come and will hold all that has ended by now.
@@ -160,7 +168,7 @@ class State:
     schema_changed: bool
     # The last listing found no copy of a file that a rebuild needs.
     file_is_missing: bool
-    # The newest format that every host reads.
+    # The newest format that every host reads, as does the release of every backup.
     version: int = 1
 
 

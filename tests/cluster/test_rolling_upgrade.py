@@ -1,62 +1,21 @@
 """Clusters of earlier releases are upgraded host by host, under load."""
 
-import compileall
 import itertools
 import os
-import re
-import subprocess
 import sys
 import threading
 from concurrent.futures import ThreadPoolExecutor
 from functools import partial
-from pathlib import Path
 
 import pytest
 
-from objstore_site.embedded import programs
 from tests.support.accounts import client_for
 from tests.support.hosts import cluster_of_hosts
 from tests.support.local_store import wait_for
+from tests.support.releases import check_out, install_as_released, run_from
 from tests.support.repository import REPOSITORY
 
 pytestmark = [pytest.mark.cluster, pytest.mark.extended, pytest.mark.timeout(1800)]
-
-
-def check_out(release, directory):
-    archive = subprocess.run(
-        ["git", "archive", release], cwd=REPOSITORY, capture_output=True, check=False
-    )
-    if archive.returncode:
-        pytest.skip(f"This checkout lacks the history of release {release}.")
-    subprocess.run(["tar", "-x", "-C", directory], input=archive.stdout, check=True)
-    compileall.compile_dir(directory, rx=re.compile(f"^{directory}/tests/"), quiet=1)
-
-
-def install_as_released(release, directory):
-    """Return a Python 3.11 with the libraries that the release pinned, and our servers."""
-    base, environment = Path(sys.prefix, "python-3.11"), Path(sys.prefix, f"release-{release}")
-    python = environment / "bin/python"
-    assert not programs.fetch(base, ["python 3.11.*"])
-    subprocess.run([base / "bin/python", "-m", "venv", environment], check=True)
-    pins = directory / "requirements/base.txt"
-    subprocess.run(
-        [python, "-m", "pip", "install", "-q", "--prefer-binary", "-r", pins], check=True
-    )
-    programs.etcd()
-    unpinned = programs.FETCHED.with_name("servers-etcd")  # where 0.3.0 keeps it
-    assert not programs.fetch(unpinned, ["etcd 3.*"])
-    for servers in (programs.FETCHED, programs.ETCD_FETCHED, unpinned):
-        if not (link := environment / servers.name).exists():
-            link.symlink_to(servers)
-    # 0.5.0 needs this name, which conda-forge's builds lack.
-    (directory / "sitecustomize.py").write_text("import socket\nsocket.TCP_NOTSENT_LOWAT = 25\n")
-    return str(python)
-
-
-def run_from(host, directory, python=sys.executable):
-    host.directory = directory
-    host.run_command[0] = host.manage_command[0] = python
-    host._settings["PYTHONPATH"] = str(directory)
 
 
 class Load:

@@ -2,7 +2,6 @@
 
 import pytest
 
-from tests.cluster.test_rolling_upgrade import check_out, run_from
 from tests.support.cells import (
     history,
     joined_cells,
@@ -13,6 +12,7 @@ from tests.support.cells import (
     wait_for_standby,
     wait_until_connected,
 )
+from tests.support.releases import check_out, run_from
 from tests.support.repository import REPOSITORY
 
 pytestmark = [pytest.mark.cluster, pytest.mark.timeout(900)]

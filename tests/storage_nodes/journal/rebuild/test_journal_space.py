@@ -1,5 +1,7 @@
 """The journal is compressed, shrinks with the store, and goes on when the drives are full."""
 
+import pytest
+
 from objstore_core.django_helpers import statements
 from storage_nodes.journal import queries
 from tests.support.journals import copy_changes, files, parsed
@@ -16,6 +18,27 @@ def test_it_is_compressed_once_every_host_can_read_that(source):
 
     assert [parsed(copies[0])[0].version for copies in files(source.storage).values()] == [1, 2]
     assert source.rebuild().rows["version"] == 2
+
+
+@pytest.mark.parametrize(
+    ("backup_age", "version"),
+    [("3 days", 2), ("36 hours", 1), ("1 hour", 2)],
+    ids=["before a rebuild", "before the upgrade", "after the upgrade"],
+)
+def test_it_stays_readable_for_the_release_that_took_a_backup(source, backup_age, version):
+    statements.changed(
+        "UPDATE django_migrations SET applied = now() - CASE WHEN app = 'storage_nodes'"
+        " AND name >= '0025' THEN interval '1 day' ELSE interval '2 days' END"
+    )
+    statements.changed(
+        "INSERT INTO backup (id, state, finished, chain, size_bytes, stored_bytes)"
+        " VALUES ('only', 'verified', now() - %s::interval, '', 1, 1)",
+        backup_age,
+    )
+    assert queries.state(0).version == version
+
+    statements.changed("DELETE FROM backup")
+    assert queries.state(0).version == 2
 
 
 def test_a_store_that_has_shrunk_takes_two_snapshots(source):
