@@ -12,6 +12,7 @@ from __future__ import annotations
 import argparse
 import asyncio
 import hashlib
+import itertools
 import json
 import math
 import os
@@ -28,7 +29,7 @@ from objstore_core.base import clock
 
 KIB, MIB = 1 << 10, 1 << 20
 TAG_SIZE = 16
-# More operations than a cell of a few seconds can do; each costs a signed head in memory.
+# More writes than a cell of a few seconds can do; each costs a signed head in memory.
 MAX_OPS = {"small": 20_000, "medium": 5_000, "large": 600}
 
 
@@ -190,7 +191,8 @@ class Bench:
 
     async def _cell(self, op: str, size: int, connections: int, asks: list[Ask]) -> Cell:
         cell = Cell(op, size, connections)
-        numbers = iter(range(len(asks)))
+        # Reads can be repeated, so they last the whole time however fast the store is.
+        numbers = (itertools.cycle if op in ("GET", "HEAD") else iter)(range(len(asks)))
         before, own = self._cpu(), time.process_time()
         start = time.perf_counter()
         stop = start + self._seconds
