@@ -33,12 +33,13 @@ _STRAYS = 10_000
 # Between two fetches lie writes to drives. Holding no transaction id, it holds up nobody.
 PATIENCE = {"idle_in_transaction_session_timeout": 600_000}
 
-# The release that took a backup must be able to read the journal. A restore with that release
-# would otherwise lose the later revocations and locks. A rebuilt database has no such backup.
-_HAS_BACKUP_OF_VERSION_1 = """
-SELECT FROM backup WHERE finished BETWEEN (SELECT min(applied) FROM django_migrations) AND (
-    SELECT min(applied) FROM django_migrations
-     WHERE app = 'storage_nodes' AND name = '0025_journal_version_and_purge_time')
+# For a week after an upgrade, the former release can still read the journal. Going back to it would
+# otherwise lose the later revocations and locks. A new database gets all its migrations at once.
+_WAS_JUST_UPGRADED = """
+SELECT FROM django_migrations
+ WHERE app = 'storage_nodes' AND name = '0025_journal_version_and_purge_time'
+   AND applied > now() - interval '7 days'
+   AND applied > (SELECT min(applied) FROM django_migrations) + interval '5 s'
 """
 STATE = f"""
 SELECT lineage, origin, origin = journal_origin() AND NOT EXISTS (
@@ -51,7 +52,7 @@ SELECT lineage, origin, origin = journal_origin() AND NOT EXISTS (
        EXISTS (SELECT FROM journal_placement WHERE drives = '{{}}' AND last_number >= snapshot),
        (SELECT coalesce(min(journal_version), 1) FROM node
          WHERE id IN (SELECT node_id FROM drive WHERE state <> 'removed')
-           AND NOT EXISTS ({_HAS_BACKUP_OF_VERSION_1}))
+           AND NOT EXISTS ({_WAS_JUST_UPGRADED}))
 FROM journal_state s, (SELECT md5(%(tables)s || max(id)) AS id FROM django_migrations) schema
 """
 # Its snapshot is still to come and will hold all that has ended by now.
@@ -168,7 +169,7 @@ class State:
     schema_changed: bool
     # The last listing found no copy of a file that a rebuild needs.
     file_is_missing: bool
-    # The newest format that every host reads, as does the release of every backup.
+    # The newest format that every host reads, and that allows going back after an upgrade.
     version: int = 1
 
 

@@ -21,24 +21,19 @@ def test_it_is_compressed_once_every_host_can_read_that(source):
 
 
 @pytest.mark.parametrize(
-    ("backup_age", "version"),
-    [("3 days", 2), ("36 hours", 1), ("1 hour", 2)],
-    ids=["before a rebuild", "before the upgrade", "after the upgrade"],
+    ("created", "upgraded", "version"),
+    [("1 hour", "1 hour", 2), ("1 year", "6 days", 1), ("1 year", "8 days", 2)],
+    ids=["a new database", "just upgraded", "upgraded long ago"],
 )
-def test_it_stays_readable_for_the_release_that_took_a_backup(source, backup_age, version):
+def test_the_former_release_can_read_it_for_a_week(source, created, upgraded, version):
     statements.changed(
         "UPDATE django_migrations SET applied = now() - CASE WHEN app = 'storage_nodes'"
-        " AND name >= '0025' THEN interval '1 day' ELSE interval '2 days' END"
+        " AND name >= '0025' THEN %s::interval ELSE %s::interval END",
+        upgraded,
+        created,
     )
-    statements.changed(
-        "INSERT INTO backup (id, state, finished, chain, size_bytes, stored_bytes)"
-        " VALUES ('only', 'verified', now() - %s::interval, '', 1, 1)",
-        backup_age,
-    )
-    assert queries.state(0).version == version
 
-    statements.changed("DELETE FROM backup")
-    assert queries.state(0).version == 2
+    assert queries.state(0).version == version
 
 
 def test_a_store_that_has_shrunk_takes_two_snapshots(source):
