@@ -1,0 +1,115 @@
+"""What a restore to an earlier time keeps is still replicated."""
+
+import pytest
+
+from buckets import control
+from buckets.configuration.replication import ReplicationConfiguration, ReplicationRule
+from objstore_core.django_helpers import statements
+from objstore_features.replication.models import Link, PlainReplica, Remote, Transfer
+from objstore_features.replication.transfers import backlog
+from tests.objstore_site.recovery.procedure.test_merging import HOLD, change
+
+DESTINATION = "arn:objstore:s3:west::copy"
+BACKLOG = "SELECT key, action FROM replication_transfer ORDER BY id"
+SELECTED = (
+    "SELECT key FROM version v JOIN replication_selection s ON s.version_id = v.id ORDER BY 1"
+)
+
+
+def replicate(bucket):
+    bucket_id = control.get(bucket.bucket).id
+    remote, _ = Remote.objects.get_or_create(name="west", secret=b"", is_objstore=False)
+    rules = ReplicationConfiguration(rules=[ReplicationRule(id="all", destination=DESTINATION)])
+    control.put_document(bucket_id, "replication", rules.dumps())
+    return Link.objects.create(bucket_id=bucket_id, remote=remote, destination=DESTINATION)
+
+
+def put(source, bucket, key, *, is_held=False):
+    source.do(bucket, "put", key, b"1")
+    if is_held:
+        change(source, bucket, key, HOLD)
+
+
+def deliver(key):
+    sent = Transfer.objects.filter(key=key)
+    first = sent.first()
+    sent.delete()
+    PlainReplica.objects.create(link=first.link, identity=first.version_id, remote_id=key)
+    backlog.set_status([first.version_id])
+
+
+@pytest.mark.parametrize("restores_access", [False, True])
+def test_kept_versions_and_locks_stay_in_the_backlog(source, copy, restores_access):
+    replicate(bucket := source.bucket("Enabled"))
+    for key in ("held later", "waiting"):
+        put(source, bucket, key)
+    deliver("held later")
+    copy.fork()
+    change(source, bucket, "held later", HOLD)
+    put(source, bucket, "lost")
+    put(source, bucket, "sent", is_held=True)
+    deliver("sent")
+    put(source, bucket, "unsent", is_held=True)
+
+    copy.restore(restores_access=restores_access)
+
+    assert copy.sql(BACKLOG) == [
+        ("waiting", "put"),
+        ("held later", "amend"),
+        ("unsent", "put"),
+        ("unsent", "amend"),
+    ]
+    assert copy.column(SELECTED) == ["held later", "sent", "unsent", "waiting"]
+    assert copy.column("SELECT replication FROM version WHERE key = 'unsent'") == ["PENDING"]
+    replicas = copy.column("SELECT remote_id FROM replication_plain_replica ORDER BY 1")
+    assert replicas == ["held later", "sent"]
+
+
+def test_a_kept_transfer_replaces_none_that_has_its_number(source, copy):
+    replicate(bucket := source.bucket("Enabled"))
+    copy.fork()
+    put(source, bucket, "unsent", is_held=True)
+    with copy.in_copy(bucket) as same_bucket:
+        put(source, same_bucket, "own")
+
+    copy.restore()
+
+    assert copy.sql(BACKLOG) == [("own", "put"), ("unsent", "put"), ("unsent", "amend")]
+    assert copy.column(SELECTED) == ["own", "unsent"]
+    with copy.in_copy(bucket) as same_bucket:
+        put(source, same_bucket, "next")
+    assert copy.sql(BACKLOG)[-1] == ("next", "put")
+
+
+def test_a_kept_acl_stays_in_the_backlog(source, copy):
+    replicate(bucket := source.bucket("Enabled"))
+    put(source, bucket, "shared")
+    statements.changed("UPDATE version SET acl = 'public-read'")
+    deliver("shared")
+    copy.fork()
+    change(source, bucket, "shared", {"acl": "private"})
+
+    copy.restore()
+
+    assert copy.sql(BACKLOG) == [("shared", "amend")]
+    state = "SELECT acl, amended_at FROM version"
+    assert copy.sql(state) == statements.rows(state)
+
+
+@pytest.mark.parametrize("loses_remote", [False, True])
+def test_a_kept_bucket_has_its_rules_only_with_their_destinations(source, copy, loses_remote):
+    source.bucket("")
+    copy.fork()
+    replicate(bucket := source.bucket("Enabled"))
+    put(source, bucket, "unsent", is_held=True)
+
+    copy.restore(restores_access=loses_remote)
+
+    rules = copy.column("SELECT kind FROM bucket_document WHERE kind = 'replication'")
+    links = copy.column("SELECT destination FROM replication_link")
+    status = copy.column("SELECT replication FROM version")
+    if loses_remote:
+        assert (rules, links, status, copy.sql(BACKLOG)) == ([], [], [None], [])
+    else:
+        assert (rules, links, status) == (["replication"], [DESTINATION], ["PENDING"])
+        assert copy.sql(BACKLOG) == [("unsent", "put"), ("unsent", "amend")]
