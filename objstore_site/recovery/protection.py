@@ -12,7 +12,7 @@ from typing import Any
 
 from objstore_core.base.conflict_rules import statements_of
 from objstore_features.backup.reconcile import MAX_LISTED
-from objstore_site.recovery import cells, divergence, kms_keys, locations
+from objstore_site.recovery import cells, divergence, kept_replication, kms_keys, locations
 from objstore_site.recovery.staging import Staged, name_of
 from storage_nodes.journal import access_tables
 from storage_nodes.journal.access_tables import DOCUMENTS
@@ -25,11 +25,6 @@ SELECT b.name, count(*), sum(t.size)::bigint
 """
 _IS_NEW_BUCKET = "t.id IN (SELECT bucket_id FROM incoming) AND t.id NOT IN (SELECT id FROM bucket)"
 _ADDED_BUCKETS = "SELECT (key ->> 0)::uuid FROM merged WHERE tbl = 'bucket' AND op = 'insert'"
-# Remotes go back together with access.
-_WITHOUT_REMOTE = """
-SELECT bucket_id FROM later.replication_link l
- WHERE remote_id IS NOT NULL AND NOT EXISTS (SELECT FROM remote r WHERE r.id = l.remote_id)
-"""
 _ENABLE_LOCK = """
 UPDATE bucket o SET object_lock = true, versioning = t.versioning FROM later.bucket t
  WHERE o.id = t.id AND t.object_lock AND NOT o.object_lock
@@ -129,7 +124,7 @@ def keep(stage: Staged, *, keeps_access: bool) -> Protected:
         remarks += _keep_access(stage)
     if is_cell:
         remarks = cells.keep_the_rest(stage) + remarks
-    _keep_replication(stage)
+    remarks += kept_replication.keep(stage, _ADDED_BUCKETS)
     _keep_storage(stage)
     stage.take("audit")
     listed = [
@@ -237,21 +232,6 @@ def _keep_recipients_removed(stage: Staged) -> None:
     )
     _follow_documents(stage, f"t.kind = 'replication' AND {is_affected}")
     stage.take("replication_link", is_affected)
-
-
-def _keep_replication(stage: Staged) -> None:
-    """The destinations of the buckets that were kept, and the backlog of all that was kept."""
-    is_added = f"t.bucket_id IN ({_ADDED_BUCKETS})"
-    lacks_remote = f"t.bucket_id IN ({_WITHOUT_REMOTE})"
-    stage.take("replication_link", f"{is_added} AND NOT {lacks_remote}")
-    has_no_link = f"t.kind = 'replication' AND {is_added} AND {lacks_remote}"
-    stage.run(f"DELETE FROM bucket_document t WHERE {has_no_link}")
-    stage.run_file("replication_protect.sql")
-    stage.take(
-        "replication_plain_replica",
-        "t.identity IN (SELECT identity FROM kept_version WHERE is_new)"
-        " AND t.link_id IN (SELECT id FROM replication_link)",
-    )
 
 
 def _follow_documents(stage: Staged, where: str) -> None:

@@ -1,37 +1,59 @@
--- The versions, locks and ACLs that a restore keeps must still reach their replicas.
+-- The versions, locks and ACLs that a restore keeps must still reach their replicas, and no other bucket.
+-- The rules and the backlog of a shared bucket have been taken as a whole.
 
--- The backlog of a shared bucket has been taken as a whole.
+-- Its remote has gone back with access, or the name of its local destination is not the same bucket's any more.
+CREATE TEMP TABLE unusable_link ON COMMIT DROP AS
+SELECT id, bucket_id FROM later.replication_link l
+ WHERE CASE WHEN remote_id IS NOT NULL THEN NOT EXISTS (SELECT FROM remote r WHERE r.id = l.remote_id)
+            ELSE NOT EXISTS (SELECT FROM later.bucket JOIN bucket USING (id, name)
+                              WHERE name = split_part(l.destination, ':', -1)) END;
+
+-- A bucket does not keep later rules that have such a destination.
+CREATE TEMP TABLE without_rules ON COMMIT DROP AS
+SELECT DISTINCT bucket_id AS id FROM unusable_link
+ WHERE bucket_id NOT IN (TABLE shared_bucket)
+   AND id::text IN (SELECT key ->> 0 FROM merged WHERE tbl = 'replication_link' AND op = 'insert');
+DELETE FROM replication_link WHERE bucket_id IN (TABLE without_rules);
+DELETE FROM bucket_document WHERE kind = 'replication' AND bucket_id IN (TABLE without_rules);
+DELETE FROM merged
+ WHERE (tbl = 'replication_link' OR tbl = 'bucket_document' AND content ->> 'kind' = 'replication')
+   AND op <> 'delete' AND content ->> 'bucket_id' IN (SELECT id::text FROM without_rules);
+
+CREATE TEMP TABLE usable_link ON COMMIT DROP AS
+SELECT id FROM replication_link EXCEPT SELECT id FROM unusable_link;
 CREATE TEMP TABLE kept_version ON COMMIT DROP AS
 SELECT v.id, coalesce(v.source_id, v.id) AS identity, bool_or(m.op = 'insert') AS is_new,
        bool_or(m.op = 'acl') AS keeps_acl
   FROM merged m JOIN version v ON v.id::text = m.key ->> 0
  WHERE m.tbl = 'version' AND m.op IN ('insert', 'update', 'acl') AND v.bucket_id NOT IN (TABLE shared_bucket)
  GROUP BY v.id;
-ANALYZE kept_version;
+ANALYZE usable_link, kept_version;
 
 -- The rows get new numbers, because both histories may have used one after an earlier restore.
 INSERT INTO replication_selection (id, link_id, version_id)
-SELECT (SELECT coalesce(max(id), 0) FROM (SELECT id FROM replication_selection
-                                          UNION ALL SELECT id FROM later.replication_selection) used)
-       + row_number() OVER (), link_id, version_id
-  FROM later.replication_selection
- WHERE version_id IN (SELECT id FROM kept_version WHERE is_new) AND link_id IN (SELECT id FROM replication_link)
+SELECT last.id + row_number() OVER (), link_id, version_id
+  FROM later.replication_selection,
+       (SELECT coalesce(max(id), 0) AS id
+          FROM (SELECT id FROM replication_selection UNION ALL SELECT id FROM later.replication_selection) used) last
+ WHERE version_id IN (SELECT id FROM kept_version WHERE is_new) AND link_id IN (TABLE usable_link)
     ON CONFLICT DO NOTHING;
 
 INSERT INTO replication_transfer
 SELECT result.*
   FROM (SELECT to_jsonb(t) AS content, row_number() OVER (ORDER BY t.id) AS place
           FROM later.replication_transfer t JOIN kept_version k ON k.id = t.version_id
-         WHERE (t.action = 'amend' OR k.is_new AND t.action <> 'delete')
-           AND t.link_id IN (SELECT id FROM replication_link)) queued,
+         WHERE (t.action = 'amend' OR k.is_new AND t.action <> 'delete') AND t.link_id IN (TABLE usable_link)) queued,
        (SELECT coalesce(max(id), 0) AS id
           FROM (SELECT id FROM replication_transfer UNION ALL SELECT id FROM later.replication_transfer) used) last,
        jsonb_populate_record(NULL::replication_transfer, content || jsonb_build_object('id', last.id + place)) result;
 
--- A destination takes an ACL only if it is newer than its own.
-UPDATE version v SET amended_at = t.amended_at FROM kept_version k JOIN later.version t USING (id)
- WHERE k.id = v.id AND k.keeps_acl AND EXISTS (SELECT FROM replication_transfer WHERE version_id = v.id);
+-- A destination takes an ACL only if it is newer than its own. A version that was deleted since has no later row.
+UPDATE version v SET amended_at = coalesce(t.amended_at, queued.since)
+  FROM kept_version k LEFT JOIN later.version t USING (id)
+  JOIN (SELECT version_id AS id, max(since) AS since FROM replication_transfer GROUP BY 1) queued USING (id)
+ WHERE k.id = v.id AND k.keeps_acl;
 
--- A destination that was added after the target is gone, and nothing is pending for it.
+-- Nothing is pending for a destination that is gone.
 UPDATE version v SET replication = replication_status(v) FROM kept_version k
- WHERE k.id = v.id AND k.is_new AND v.replication IN ('PENDING', 'FAILED');
+ WHERE k.id = v.id AND k.is_new AND v.replication IN ('PENDING', 'FAILED')
+   AND NOT EXISTS (SELECT FROM replication_transfer t WHERE t.version_id = v.id);

@@ -4,6 +4,7 @@ import pytest
 
 from buckets import control
 from buckets.configuration.replication import ReplicationConfiguration, ReplicationRule
+from buckets.models import Bucket
 from objstore_core.django_helpers import statements
 from objstore_features.replication.models import Link, PlainReplica, Remote, Transfer
 from objstore_features.replication.transfers import backlog
@@ -16,12 +17,13 @@ SELECTED = (
 )
 
 
-def replicate(bucket):
+def replicate(bucket, *, to=None):
     bucket_id = control.get(bucket.bucket).id
     remote, _ = Remote.objects.get_or_create(name="west", secret=b"", is_objstore=False)
-    rules = ReplicationConfiguration(rules=[ReplicationRule(id="all", destination=DESTINATION)])
+    arn, remote = (f"arn:aws:s3:::{to}", None) if to else (DESTINATION, remote)
+    rules = ReplicationConfiguration(rules=[ReplicationRule(id="all", destination=arn)])
     control.put_document(bucket_id, "replication", rules.dumps())
-    return Link.objects.create(bucket_id=bucket_id, remote=remote, destination=DESTINATION)
+    return Link.objects.create(bucket_id=bucket_id, remote=remote, destination=arn)
 
 
 def put(source, bucket, key, *, is_held=False):
@@ -103,13 +105,55 @@ def test_a_kept_bucket_has_its_rules_only_with_their_destinations(source, copy, 
     replicate(bucket := source.bucket("Enabled"))
     put(source, bucket, "unsent", is_held=True)
 
-    copy.restore(restores_access=loses_remote)
+    said = " ".join(copy.restore(restores_access=loses_remote).kept)
 
     rules = copy.column("SELECT kind FROM bucket_document WHERE kind = 'replication'")
     links = copy.column("SELECT destination FROM replication_link")
     status = copy.column("SELECT replication FROM version")
+    assert ("loses its replication rules" in said) == loses_remote
+    assert (f"The replication of the bucket {bucket.bucket} stays." in said) != loses_remote
     if loses_remote:
         assert (rules, links, status, copy.sql(BACKLOG)) == ([], [], [None], [])
     else:
         assert (rules, links, status) == (["replication"], [DESTINATION], ["PENDING"])
         assert copy.sql(BACKLOG) == [("unsent", "put"), ("unsent", "amend")]
+
+
+@pytest.mark.parametrize("is_replaced", [False, True])
+@pytest.mark.parametrize("age", ["new bucket", "new rule", "old rule"])
+def test_nothing_later_is_sent_to_an_older_bucket_of_the_same_name(source, copy, age, is_replaced):
+    name = source.bucket("Enabled").bucket
+    if age != "new bucket":
+        replicate(bucket := source.bucket("Enabled"), to=name if age == "old rule" else None)
+    copy.fork()
+    if is_replaced:
+        tenant = control.get(name).tenant_id
+        Bucket.objects.filter(name=name).delete()
+        control.create(tenant, name, region="us-east-1")
+    if age == "new bucket":
+        bucket = source.bucket("Enabled")
+    if age != "old rule":
+        Link.objects.all().delete()
+        replicate(bucket, to=name)
+    put(source, bucket, "secret", is_held=True)
+
+    said = " ".join(copy.restore().kept)
+
+    assert copy.sql(BACKLOG) == ([] if is_replaced else [("secret", "put"), ("secret", "amend")])
+    assert (f"replication verify {bucket.bucket} --repair --all" in said) == is_replaced
+    has_rules = age == "old rule" or not is_replaced
+    assert copy.column("SELECT count(*) FROM replication_link") == [has_rules]
+    rules = copy.column("SELECT count(*) FROM bucket_document WHERE kind = 'replication'")
+    assert rules == [has_rules]
+
+
+def test_the_restore_names_a_bucket_whose_later_rule_goes_back(source, copy):
+    bucket = source.bucket("Enabled")
+    copy.fork()
+    replicate(bucket)
+    put(source, bucket, "unsent", is_held=True)
+
+    said = " ".join(copy.restore().kept)
+
+    assert f"Some of what stays in {bucket.bucket} has not been replicated." in said
+    assert copy.column("SELECT replication FROM version") == [None]
