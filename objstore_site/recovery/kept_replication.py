@@ -2,9 +2,23 @@
 
 from __future__ import annotations
 
+from dataclasses import replace
+
+from buckets.configuration.replication import ReplicationConfiguration
 from objstore_site.recovery.staging import Staged
 
-_WITHOUT_RULES = "SELECT name FROM bucket WHERE id IN (TABLE without_rules) ORDER BY name"
+# A shared bucket stays as it is now, even if access goes back.
+_REMOTES_OF_SHARED = """
+t.id IN (SELECT remote_id FROM replication_link WHERE bucket_id IN (TABLE shared_bucket))
+AND t.id NOT IN (SELECT id FROM remote)
+"""
+_AFFECTED_RULES = """
+SELECT d.id, b.name, d.body, array_agg(l.destination ORDER BY l.destination)
+  FROM removed_link l JOIN bucket b ON b.id = l.bucket_id
+  JOIN bucket_document d ON d.bucket_id = b.id AND d.kind = 'replication'
+ GROUP BY 1, 2, 3 ORDER BY 2
+"""
+_FORGET = "DELETE FROM merged WHERE tbl = 'bucket_document' AND key ->> 0 = %s AND op <> 'delete'"
 _NOT_SENT = """
 SELECT DISTINCT b.name
   FROM later.replication_transfer t JOIN kept_version k ON k.id = t.version_id
@@ -19,17 +33,33 @@ def keep(stage: Staged, added_buckets: str) -> list[str]:
     `added_buckets` is a query for the buckets that the restore has kept from after its target.
     """
     is_added = f"t.bucket_id IN ({added_buckets})"
-    stage.take("replication_link", is_added)
+    stage.take("remote", _REMOTES_OF_SHARED)
+    for table in ("replication_link", "replication_resync"):
+        stage.take(table, is_added)
     stage.run_file("replication_protect.sql")
-    stage.take("replication_resync", is_added)
     stage.take(
         "replication_plain_replica",
         "t.identity IN (SELECT identity FROM kept_version WHERE is_new)"
         " AND t.link_id IN (TABLE usable_link)",
     )
-    sentences = {
-        _WITHOUT_RULES: "The bucket {0} loses its replication rules, as a destination is gone.",
-        _NOT_SENT: "Some of what stays in {0} has not been replicated. Check its rules, and then"
-        " run `objstore replication verify {0} --repair --all`.",
-    }
-    return [text.format(name) for query, text in sentences.items() for (name,) in stage.run(query)]
+    return [_remove_rules(stage, *row) for row in stage.run(_AFFECTED_RULES)] + [
+        f"Some of what stays in {name} has not been replicated. Set its rules again if they are"
+        f" gone, and run `objstore replication verify {name} --repair --all`."
+        for (name,) in stage.run(_NOT_SENT)
+    ]
+
+
+def _remove_rules(
+    stage: Staged, document: int, bucket: str, body: str, destinations: list[str]
+) -> str:
+    configuration = ReplicationConfiguration.loads(body)
+    if rules := [one for one in configuration.rules if one.destination not in destinations]:
+        body = replace(configuration, rules=rules).dumps()
+        stage.run("UPDATE bucket_document SET body = %s WHERE id = %s", body, document)
+    else:
+        stage.run("DELETE FROM bucket_document WHERE id = %s", document)
+    stage.run(_FORGET, str(document))  # or the report would say that the rules stay
+    return (
+        f"The bucket {bucket} loses its replication rules for {', '.join(destinations)}, which is"
+        " gone or is another destination now."
+    )

@@ -1,23 +1,32 @@
 -- The versions, locks and ACLs that a restore keeps must still reach their replicas, and no other bucket.
 -- The rules and the backlog of a shared bucket have been taken as a whole.
 
--- Its remote has gone back with access, or the name of its local destination is not the same bucket's any more.
+-- The journal's links that no longer lead where they did. A remote goes back together with access, and a local
+-- destination is found by its name.
 CREATE TEMP TABLE unusable_link ON COMMIT DROP AS
-SELECT id, bucket_id FROM later.replication_link l
- WHERE CASE WHEN remote_id IS NOT NULL THEN NOT EXISTS (SELECT FROM remote r WHERE r.id = l.remote_id)
+SELECT id FROM later.replication_link l
+ WHERE CASE WHEN remote_id IS NOT NULL
+            THEN NOT EXISTS (SELECT FROM later.remote JOIN remote USING (id, endpoint) WHERE id = l.remote_id)
             ELSE NOT EXISTS (SELECT FROM later.bucket JOIN bucket USING (id, name)
                               WHERE name = split_part(l.destination, ':', -1)) END;
 
--- A bucket does not keep later rules that have such a destination.
-CREATE TEMP TABLE without_rules ON COMMIT DROP AS
-SELECT DISTINCT bucket_id AS id FROM unusable_link
- WHERE bucket_id NOT IN (TABLE shared_bucket)
-   AND id::text IN (SELECT key ->> 0 FROM merged WHERE tbl = 'replication_link' AND op = 'insert');
-DELETE FROM replication_link WHERE bucket_id IN (TABLE without_rules);
-DELETE FROM bucket_document WHERE kind = 'replication' AND bucket_id IN (TABLE without_rules);
-DELETE FROM merged
- WHERE (tbl = 'replication_link' OR tbl = 'bucket_document' AND content ->> 'kind' = 'replication')
-   AND op <> 'delete' AND content ->> 'bucket_id' IN (SELECT id::text FROM without_rules);
+-- Such a link is removed if it is from after the target. So is any link whose destination's name has changed hands:
+-- the journal's links mean the journal's bucket of that name, and the others the one that had it at the target.
+CREATE TEMP TABLE removed_link ON COMMIT DROP AS
+SELECT l.id, l.bucket_id, l.destination
+  FROM replication_link l
+  LEFT JOIN bucket holder ON l.remote_id IS NULL AND holder.name = split_part(l.destination, ':', -1)
+ WHERE l.bucket_id NOT IN (TABLE shared_bucket)
+   AND (l.id IN (TABLE unusable_link)
+        AND l.id::text IN (SELECT key ->> 0 FROM merged WHERE tbl = 'replication_link' AND op = 'insert')
+        OR CASE WHEN l.id IN (SELECT id FROM later.replication_link)
+                THEN EXISTS (SELECT FROM later.bucket t WHERE t.name = holder.name AND t.id <> holder.id)
+                ELSE holder.id::text IN (SELECT key ->> 0 FROM merged WHERE tbl = 'bucket' AND op = 'insert') END);
+DELETE FROM replication_link WHERE id IN (SELECT id FROM removed_link);
+DELETE FROM merged WHERE tbl = 'replication_link' AND key ->> 0 IN (SELECT id::text FROM removed_link);
+-- As after an edit of the rules, a pass clears the status of what is no longer to be sent.
+INSERT INTO replication_resync (bucket_id, token, backfill)
+SELECT bucket_id, gen_random_uuid(), '[]' FROM removed_link GROUP BY 1 ON CONFLICT DO NOTHING;
 
 CREATE TEMP TABLE usable_link ON COMMIT DROP AS
 SELECT id FROM replication_link EXCEPT SELECT id FROM unusable_link;

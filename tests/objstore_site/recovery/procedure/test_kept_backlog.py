@@ -6,6 +6,7 @@ from buckets import control
 from buckets.configuration.replication import ReplicationConfiguration, ReplicationRule
 from buckets.models import Bucket
 from objstore_core.django_helpers import statements
+from objstore_features.namespace.models import Namespace
 from objstore_features.replication.models import Link, PlainReplica, Remote, Transfer
 from objstore_features.replication.transfers import backlog
 from tests.objstore_site.recovery.procedure.test_merging import HOLD, change
@@ -17,13 +18,29 @@ SELECTED = (
 )
 
 
-def replicate(bucket, *, to=None):
+def replicate(bucket, *destinations):
+    """Set the rules as a request would. A name stands for a local bucket."""
     bucket_id = control.get(bucket.bucket).id
+    arns = [one if ":" in one else f"arn:aws:s3:::{one}" for one in destinations or [DESTINATION]]
+    rules = [ReplicationRule(id=str(n), destination=arn) for n, arn in enumerate(arns)]
+    control.put_document(bucket_id, "replication", ReplicationConfiguration(rules=rules).dumps())
+    Link.objects.filter(bucket_id=bucket_id).exclude(destination__in=arns).delete()
     remote, _ = Remote.objects.get_or_create(name="west", secret=b"", is_objstore=False)
-    arn, remote = (f"arn:aws:s3:::{to}", None) if to else (DESTINATION, remote)
-    rules = ReplicationConfiguration(rules=[ReplicationRule(id="all", destination=arn)])
-    control.put_document(bucket_id, "replication", rules.dumps())
-    return Link.objects.create(bucket_id=bucket_id, remote=remote, destination=arn)
+    for arn in arns:
+        is_remote = arn == DESTINATION
+        Link.objects.get_or_create(
+            bucket_id=bucket_id, destination=arn, remote=remote if is_remote else None
+        )
+
+
+def destinations(copy):
+    """Those of the rules, which must also be those of the links."""
+    bodies = copy.column("SELECT body FROM bucket_document WHERE kind = 'replication'")
+    found = sorted(
+        arn for body in bodies for arn in ReplicationConfiguration.loads(body).destinations
+    )
+    assert sorted(copy.column("SELECT destination FROM replication_link")) == found
+    return found
 
 
 def put(source, bucket, key, *, is_held=False):
@@ -124,7 +141,7 @@ def test_a_kept_bucket_has_its_rules_only_with_their_destinations(source, copy, 
 def test_nothing_later_is_sent_to_an_older_bucket_of_the_same_name(source, copy, age, is_replaced):
     name = source.bucket("Enabled").bucket
     if age != "new bucket":
-        replicate(bucket := source.bucket("Enabled"), to=name if age == "old rule" else None)
+        replicate(bucket := source.bucket("Enabled"), name if age == "old rule" else DESTINATION)
     copy.fork()
     if is_replaced:
         tenant = control.get(name).tenant_id
@@ -133,18 +150,67 @@ def test_nothing_later_is_sent_to_an_older_bucket_of_the_same_name(source, copy,
     if age == "new bucket":
         bucket = source.bucket("Enabled")
     if age != "old rule":
-        Link.objects.all().delete()
-        replicate(bucket, to=name)
+        replicate(bucket, name)
     put(source, bucket, "secret", is_held=True)
 
     said = " ".join(copy.restore().kept)
 
     assert copy.sql(BACKLOG) == ([] if is_replaced else [("secret", "put"), ("secret", "amend")])
     assert (f"replication verify {bucket.bucket} --repair --all" in said) == is_replaced
-    has_rules = age == "old rule" or not is_replaced
-    assert copy.column("SELECT count(*) FROM replication_link") == [has_rules]
-    rules = copy.column("SELECT count(*) FROM bucket_document WHERE kind = 'replication'")
-    assert rules == [has_rules]
+    assert destinations(copy) == ([] if is_replaced else [f"arn:aws:s3:::{name}"])
+    assert ("loses its replication rules" in said) == is_replaced
+
+
+def test_a_rule_that_comes_back_sends_nothing_to_a_newer_bucket_of_the_same_name(source, copy):
+    name = source.bucket("Enabled").bucket
+    replicate(bucket := source.bucket("Enabled"), name)
+    copy.fork()
+    control.delete_document(control.get(bucket.bucket).id, "replication")
+    Link.objects.all().delete()
+    Bucket.objects.filter(name=name).delete()
+    put(source, namesake := source.bucket("Enabled"), "locked", is_held=True)
+    Bucket.objects.filter(name=namesake.bucket).update(name=name)
+
+    said = " ".join(copy.restore(restores_access=True).kept)
+
+    assert destinations(copy) == []
+    assert f"The bucket {bucket.bucket} loses its replication rules for arn:aws:s3:::{name}" in said
+
+
+def test_a_destination_that_was_deleted_comes_back_with_its_rule(source, copy):
+    name = source.bucket("Enabled").bucket
+    replicate(source.bucket("Enabled"), name)
+    copy.fork()
+    Bucket.objects.filter(name=name).delete()
+
+    copy.restore()
+
+    assert destinations(copy) == [f"arn:aws:s3:::{name}"]
+
+
+def test_a_destination_that_is_gone_costs_the_others_nothing(source, copy):
+    replicate(bucket := source.bucket("Enabled"), DESTINATION, source.bucket("Enabled").bucket)
+    put(source, bucket, "waiting")
+    copy.fork()
+    replicate(bucket, DESTINATION, source.bucket("Enabled").bucket)
+
+    copy.restore()
+
+    assert destinations(copy) == [DESTINATION]
+    assert copy.sql(BACKLOG) == [("waiting", "put")]
+    assert copy.column("SELECT count(*) FROM replication_resync") == [1]
+
+
+def test_nothing_later_is_sent_to_the_former_server_of_a_remote(source, copy):
+    replicate(bucket := source.bucket("Enabled"))
+    copy.fork()
+    Remote.objects.update(endpoint="https://new.example")
+    put(source, bucket, "secret", is_held=True)
+
+    said = " ".join(copy.restore(restores_access=True).kept)
+
+    assert (destinations(copy), copy.sql(BACKLOG)) == ([DESTINATION], [])
+    assert "has not been replicated" in said
 
 
 def test_the_restore_names_a_bucket_whose_later_rule_goes_back(source, copy):
@@ -157,3 +223,16 @@ def test_the_restore_names_a_bucket_whose_later_rule_goes_back(source, copy):
 
     assert f"Some of what stays in {bucket.bucket} has not been replicated." in said
     assert copy.column("SELECT replication FROM version") == [None]
+
+
+def test_a_shared_bucket_keeps_its_remote_when_access_goes_back(source, copy):
+    bucket = source.bucket("Enabled")
+    copy.fork()
+    replicate(bucket)
+    put(source, bucket, "unsent")
+    control.put_document(control.get(bucket.bucket).id, "cell_role", "home")
+    Namespace.objects.create(cell="east")
+
+    copy.restore(restores_access=True)
+
+    assert (destinations(copy), copy.sql(BACKLOG)) == ([DESTINATION], [("unsent", "put")])
