@@ -10,7 +10,10 @@ from objstore_site.recovery.staging import Staged
 # A shared bucket stays as it is now, even if access goes back.
 _REMOTES_OF_SHARED = """
 t.id IN (SELECT remote_id FROM replication_link WHERE bucket_id IN (TABLE shared_bucket))
-AND t.id NOT IN (SELECT id FROM remote)
+"""
+_MOVED_BACK = """
+SELECT o.name, o.endpoint FROM remote o JOIN later.remote t USING (id)
+ WHERE o.endpoint <> t.endpoint ORDER BY 1
 """
 _AFFECTED_RULES = """
 SELECT d.id, b.name, d.body, array_agg(l.destination ORDER BY l.destination)
@@ -34,6 +37,7 @@ def keep(stage: Staged, added_buckets: str) -> list[str]:
     """
     is_added = f"t.bucket_id IN ({added_buckets})"
     stage.take("remote", _REMOTES_OF_SHARED)
+    stage.require_placed("remote", _REMOTES_OF_SHARED)
     for table in ("replication_link", "replication_resync"):
         stage.take(table, is_added)
     stage.run_file("replication_protect.sql")
@@ -42,11 +46,15 @@ def keep(stage: Staged, added_buckets: str) -> list[str]:
         "t.identity IN (SELECT identity FROM kept_version WHERE is_new)"
         " AND t.link_id IN (TABLE usable_link)",
     )
-    return [_remove_rules(stage, *row) for row in stage.run(_AFFECTED_RULES)] + [
-        f"Some of what stays in {name} has not been replicated. Set its rules again if they are"
-        f" gone, and run `objstore replication verify {name} --repair --all`."
-        for (name,) in stage.run(_NOT_SENT)
-    ]
+    remarks = [_remove_rules(stage, *row) for row in stage.run(_AFFECTED_RULES)]
+    for name, endpoint in stage.run(_MOVED_BACK):
+        remarks.append(f"The remote {name} leads to its former server again, {endpoint}.")
+    for (name,) in stage.run(_NOT_SENT):
+        remarks.append(
+            f"Some of what stays in {name} has not been replicated. Check that it has rules and"
+            f" where they lead, and then run `objstore replication verify {name} --repair --all`."
+        )
+    return remarks
 
 
 def _remove_rules(

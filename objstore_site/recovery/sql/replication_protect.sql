@@ -10,8 +10,8 @@ SELECT id FROM later.replication_link l
             ELSE NOT EXISTS (SELECT FROM later.bucket JOIN bucket USING (id, name)
                               WHERE name = split_part(l.destination, ':', -1)) END;
 
--- Such a link is removed if it is from after the target. So is any link whose destination's name has changed hands:
--- the journal's links mean the journal's bucket of that name, and the others the one that had it at the target.
+-- Such a link is removed if it is from after the target. So is one whose destination's name has gone back to an older
+-- bucket, and one whose rules have gone back while that name stays with a newer bucket.
 CREATE TEMP TABLE removed_link ON COMMIT DROP AS
 SELECT l.id, l.bucket_id, l.destination
   FROM replication_link l
@@ -19,9 +19,11 @@ SELECT l.id, l.bucket_id, l.destination
  WHERE l.bucket_id NOT IN (TABLE shared_bucket)
    AND (l.id IN (TABLE unusable_link)
         AND l.id::text IN (SELECT key ->> 0 FROM merged WHERE tbl = 'replication_link' AND op = 'insert')
-        OR CASE WHEN l.id IN (SELECT id FROM later.replication_link)
-                THEN EXISTS (SELECT FROM later.bucket t WHERE t.name = holder.name AND t.id <> holder.id)
-                ELSE holder.id::text IN (SELECT key ->> 0 FROM merged WHERE tbl = 'bucket' AND op = 'insert') END);
+        OR l.id IN (SELECT id FROM later.replication_link)
+        AND EXISTS (SELECT FROM later.bucket t WHERE t.name = holder.name AND t.id <> holder.id)
+        OR holder.id::text IN (SELECT key ->> 0 FROM merged WHERE tbl = 'bucket' AND op = 'insert')
+        AND NOT EXISTS (SELECT FROM bucket_document JOIN later.bucket_document USING (bucket_id, kind, body)
+                         WHERE bucket_id = l.bucket_id AND kind = 'replication'));
 DELETE FROM replication_link WHERE id IN (SELECT id FROM removed_link);
 DELETE FROM merged WHERE tbl = 'replication_link' AND key ->> 0 IN (SELECT id::text FROM removed_link);
 -- As after an edit of the rules, a pass clears the status of what is no longer to be sent.

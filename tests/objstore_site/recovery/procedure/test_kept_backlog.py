@@ -5,6 +5,7 @@ import pytest
 from buckets import control
 from buckets.configuration.replication import ReplicationConfiguration, ReplicationRule
 from buckets.models import Bucket
+from objstore_core.base.errors import ConfigurationError
 from objstore_core.django_helpers import statements
 from objstore_features.namespace.models import Namespace
 from objstore_features.replication.models import Link, PlainReplica, Remote, Transfer
@@ -161,20 +162,28 @@ def test_nothing_later_is_sent_to_an_older_bucket_of_the_same_name(source, copy,
     assert ("loses its replication rules" in said) == is_replaced
 
 
-def test_a_rule_that_comes_back_sends_nothing_to_a_newer_bucket_of_the_same_name(source, copy):
+@pytest.mark.parametrize("edit", ["deleted", "narrowed", "none"])
+def test_a_rule_that_comes_back_sends_nothing_to_a_newer_bucket_of_the_same_name(
+    source, copy, edit
+):
     name = source.bucket("Enabled").bucket
     replicate(bucket := source.bucket("Enabled"), name)
+    bucket_id, arn = control.get(bucket.bucket).id, f"arn:aws:s3:::{name}"
     copy.fork()
-    control.delete_document(control.get(bucket.bucket).id, "replication")
-    Link.objects.all().delete()
+    if edit == "deleted":
+        control.delete_document(bucket_id, "replication")
+        Link.objects.all().delete()
+    elif edit == "narrowed":
+        rules = ReplicationConfiguration([ReplicationRule(destination=arn, prefix="press/")])
+        control.put_document(bucket_id, "replication", rules.dumps())
     Bucket.objects.filter(name=name).delete()
     put(source, namesake := source.bucket("Enabled"), "locked", is_held=True)
     Bucket.objects.filter(name=namesake.bucket).update(name=name)
 
-    said = " ".join(copy.restore(restores_access=True).kept)
+    said = " ".join(copy.restore(restores_access=edit == "deleted").kept)
 
-    assert destinations(copy) == []
-    assert f"The bucket {bucket.bucket} loses its replication rules for arn:aws:s3:::{name}" in said
+    assert destinations(copy) == ([arn] if edit == "none" else [])
+    assert (f"loses its replication rules for {arn}" in said) == (edit != "none")
 
 
 def test_a_destination_that_was_deleted_comes_back_with_its_rule(source, copy):
@@ -210,6 +219,7 @@ def test_nothing_later_is_sent_to_the_former_server_of_a_remote(source, copy):
     said = " ".join(copy.restore(restores_access=True).kept)
 
     assert (destinations(copy), copy.sql(BACKLOG)) == ([DESTINATION], [])
+    assert "The remote west leads to its former server again" in said
     assert "has not been replicated" in said
 
 
@@ -225,14 +235,38 @@ def test_the_restore_names_a_bucket_whose_later_rule_goes_back(source, copy):
     assert copy.column("SELECT replication FROM version") == [None]
 
 
-def test_a_shared_bucket_keeps_its_remote_when_access_goes_back(source, copy):
-    bucket = source.bucket("Enabled")
-    copy.fork()
-    replicate(bucket)
-    put(source, bucket, "unsent")
+def share(bucket):
     control.put_document(control.get(bucket.bucket).id, "cell_role", "home")
     Namespace.objects.create(cell="east")
+
+
+@pytest.mark.parametrize("is_remote_older", [False, True])
+def test_a_shared_bucket_keeps_its_remote_when_access_goes_back(source, copy, is_remote_older):
+    bucket = source.bucket("Enabled")
+    if is_remote_older:
+        replicate(bucket)
+    copy.fork()
+    replicate(bucket)
+    Remote.objects.update(endpoint="https://new.example")
+    put(source, bucket, "unsent")
+    share(bucket)
 
     copy.restore(restores_access=True)
 
     assert (destinations(copy), copy.sql(BACKLOG)) == ([DESTINATION], [("unsent", "put")])
+    assert copy.column("SELECT endpoint FROM remote") == ["https://new.example"]
+
+
+def test_access_does_not_go_back_to_another_remote_with_the_name_of_a_shared_buckets(source, copy):
+    replicate(bucket := source.bucket("Enabled"))
+    copy.fork()
+    for model in (Link, Remote):
+        model.objects.all().delete()
+    replicate(bucket)
+    share(bucket)
+
+    with pytest.raises(ConfigurationError, match="a different remote named west"):
+        copy.restore(restores_access=True)
+    copy.restore()
+
+    assert copy.column("SELECT id FROM remote") == [Remote.objects.get().id]
