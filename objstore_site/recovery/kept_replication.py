@@ -16,7 +16,7 @@ SELECT o.name, o.endpoint FROM remote o JOIN later.remote t USING (id)
  WHERE o.endpoint <> t.endpoint ORDER BY 1
 """
 _AFFECTED_RULES = """
-SELECT d.id, b.name, d.body, array_agg(l.destination ORDER BY l.destination)
+SELECT d.id, b.name, d.body, array_agg(DISTINCT l.destination)
   FROM removed_link l JOIN bucket b ON b.id = l.bucket_id
   JOIN bucket_document d ON d.bucket_id = b.id AND d.kind = 'replication'
  GROUP BY 1, 2, 3 ORDER BY 2
@@ -28,6 +28,13 @@ SELECT DISTINCT b.name
   JOIN later.replication_link l ON l.id = t.link_id JOIN bucket b ON b.id = l.bucket_id
  WHERE t.action <> 'delete' AND l.id NOT IN (TABLE usable_link) ORDER BY 1
 """
+
+
+def prepare(stage: Staged) -> None:
+    """Record where the remotes led at the target, before the restore changes them."""
+    stage.run(
+        "CREATE TEMP TABLE remote_at_target ON COMMIT DROP AS SELECT id, endpoint FROM remote"
+    )
 
 
 def keep(stage: Staged, added_buckets: str) -> list[str]:
@@ -68,6 +75,6 @@ def _remove_rules(
         stage.run("DELETE FROM bucket_document WHERE id = %s", document)
     stage.run(_FORGET, str(document))  # or the report would say that the rules stay
     return (
-        f"The bucket {bucket} loses its replication rules for {', '.join(destinations)}, which is"
-        " gone or is another destination now."
+        f"The bucket {bucket} loses its replication rules for {', '.join(destinations)}, because"
+        " one of the two was deleted or replaced. Check the destination before you set them again."
     )

@@ -10,22 +10,33 @@ SELECT id FROM later.replication_link l
             ELSE NOT EXISTS (SELECT FROM later.bucket JOIN bucket USING (id, name)
                               WHERE name = split_part(l.destination, ':', -1)) END;
 
--- Such a link is removed if it is from after the target. So is one whose destination's name has gone back to an older
--- bucket, and one whose rules have gone back while that name stays with a newer bucket.
 CREATE TEMP TABLE removed_link ON COMMIT DROP AS
 SELECT l.id, l.bucket_id, l.destination
   FROM replication_link l
   LEFT JOIN bucket holder ON l.remote_id IS NULL AND holder.name = split_part(l.destination, ':', -1)
- WHERE l.bucket_id NOT IN (TABLE shared_bucket)
-   AND (l.id IN (TABLE unusable_link)
-        AND l.id::text IN (SELECT key ->> 0 FROM merged WHERE tbl = 'replication_link' AND op = 'insert')
-        OR l.id IN (SELECT id FROM later.replication_link)
-        AND EXISTS (SELECT FROM later.bucket t WHERE t.name = holder.name AND t.id <> holder.id)
-        OR holder.id::text IN (SELECT key ->> 0 FROM merged WHERE tbl = 'bucket' AND op = 'insert')
+ WHERE l.bucket_id NOT IN (TABLE shared_bucket) AND CASE
+       -- A link from after the target must lead where it did.
+       WHEN l.id::text IN (SELECT key ->> 0 FROM merged WHERE tbl = 'replication_link' AND op = 'insert')
+       THEN l.id IN (TABLE unusable_link)
+       -- An older one goes if the name of its destination has changed hands since.
+       WHEN l.remote_id IS NULL
+       THEN holder.id::text IN (SELECT key ->> 0 FROM merged WHERE tbl = 'bucket' AND op = 'insert')
+         OR l.id IN (SELECT id FROM later.replication_link)
+            AND EXISTS (SELECT FROM later.bucket t WHERE t.name = holder.name AND t.id <> holder.id)
+       -- It follows a remote to a new server only with the rules that it has now.
+       ELSE EXISTS (SELECT FROM remote r JOIN remote_at_target o USING (id)
+                     WHERE id = l.remote_id AND r.endpoint <> o.endpoint)
         AND NOT EXISTS (SELECT FROM bucket_document JOIN later.bucket_document USING (bucket_id, kind, body)
-                         WHERE bucket_id = l.bucket_id AND kind = 'replication'));
+                         WHERE bucket_id = l.bucket_id AND kind = 'replication'
+                           AND bucket_id IN (SELECT id FROM later.bucket)) END;
 DELETE FROM replication_link WHERE id IN (SELECT id FROM removed_link);
 DELETE FROM merged WHERE tbl = 'replication_link' AND key ->> 0 IN (SELECT id::text FROM removed_link);
+-- A deleted bucket comes back without its links, unless access goes back, and its rules would then do nothing.
+INSERT INTO removed_link
+SELECT NULL, d.bucket_id, rule ->> 'destination'
+  FROM bucket_document d, jsonb_array_elements(CASE WHEN d.kind = 'replication' THEN d.body::jsonb -> 'rules' END) rule
+ WHERE d.kind = 'replication' AND d.bucket_id NOT IN (SELECT id FROM later.bucket UNION TABLE shared_bucket)
+   AND NOT EXISTS (SELECT FROM replication_link l WHERE (l.bucket_id, l.destination) = (d.bucket_id, rule ->> 'destination'));
 -- As after an edit of the rules, a pass clears the status of what is no longer to be sent.
 INSERT INTO replication_resync (bucket_id, token, backfill)
 SELECT bucket_id, gen_random_uuid(), '[]' FROM removed_link GROUP BY 1 ON CONFLICT DO NOTHING;

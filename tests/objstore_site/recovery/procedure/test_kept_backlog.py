@@ -162,7 +162,7 @@ def test_nothing_later_is_sent_to_an_older_bucket_of_the_same_name(source, copy,
     assert ("loses its replication rules" in said) == is_replaced
 
 
-@pytest.mark.parametrize("edit", ["deleted", "narrowed", "none"])
+@pytest.mark.parametrize("edit", ["deleted", "narrowed", "none", "source deleted"])
 def test_a_rule_that_comes_back_sends_nothing_to_a_newer_bucket_of_the_same_name(
     source, copy, edit
 ):
@@ -173,6 +173,8 @@ def test_a_rule_that_comes_back_sends_nothing_to_a_newer_bucket_of_the_same_name
     if edit == "deleted":
         control.delete_document(bucket_id, "replication")
         Link.objects.all().delete()
+    elif edit == "source deleted":
+        Bucket.objects.filter(id=bucket_id).delete()
     elif edit == "narrowed":
         rules = ReplicationConfiguration([ReplicationRule(destination=arn, prefix="press/")])
         control.put_document(bucket_id, "replication", rules.dumps())
@@ -180,10 +182,38 @@ def test_a_rule_that_comes_back_sends_nothing_to_a_newer_bucket_of_the_same_name
     put(source, namesake := source.bucket("Enabled"), "locked", is_held=True)
     Bucket.objects.filter(name=namesake.bucket).update(name=name)
 
-    said = " ".join(copy.restore(restores_access=edit == "deleted").kept)
+    said = " ".join(copy.restore(restores_access="deleted" in edit).kept)
 
-    assert destinations(copy) == ([arn] if edit == "none" else [])
-    assert (f"loses its replication rules for {arn}" in said) == (edit != "none")
+    assert destinations(copy) == []
+    assert f"loses its replication rules for {arn}" in said
+
+
+@pytest.mark.parametrize("is_narrowed", [False, True])
+def test_only_the_present_rules_follow_a_remote_to_a_new_server(source, copy, is_narrowed):
+    replicate(bucket := source.bucket("Enabled"))
+    copy.fork()
+    if is_narrowed:
+        rules = ReplicationConfiguration(
+            [ReplicationRule(destination=DESTINATION, prefix="press/")]
+        )
+        control.put_document(control.get(bucket.bucket).id, "replication", rules.dumps())
+    Remote.objects.update(endpoint="https://new.example")
+
+    copy.restore()
+
+    assert destinations(copy) == ([] if is_narrowed else [DESTINATION])
+
+
+@pytest.mark.parametrize("restores_access", [False, True])
+def test_a_deleted_bucket_comes_back_with_no_rule_that_does_nothing(source, copy, restores_access):
+    replicate(bucket := source.bucket("Enabled"))
+    copy.fork()
+    Bucket.objects.filter(name=bucket.bucket).delete()
+
+    said = " ".join(copy.restore(restores_access=restores_access).kept)
+
+    assert destinations(copy) == ([DESTINATION] if restores_access else [])
+    assert ("loses its replication rules" in said) != restores_access
 
 
 def test_a_destination_that_was_deleted_comes_back_with_its_rule(source, copy):
