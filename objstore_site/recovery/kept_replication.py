@@ -1,4 +1,4 @@
-"""Replication of the buckets, versions, locks and ACLs that a restore to an earlier time keeps."""
+"""What a restore or a merge keeps is still replicated, and only to where it was meant to go."""
 
 from __future__ import annotations
 
@@ -20,6 +20,11 @@ SELECT d.id, b.name, d.body, array_agg(DISTINCT l.destination)
   FROM removed_link l JOIN bucket b ON b.id = l.bucket_id
   JOIN bucket_document d ON d.bucket_id = b.id AND d.kind = 'replication'
  GROUP BY 1, 2, 3 ORDER BY 2
+"""
+# As after an edit of the rules, a pass clears the status of what is no longer to be sent.
+_RESYNC = """
+INSERT INTO replication_resync (bucket_id, token, backfill)
+SELECT bucket_id, gen_random_uuid(), '[]' FROM removed_link GROUP BY 1 ON CONFLICT DO NOTHING
 """
 _FORGET = "DELETE FROM merged WHERE tbl = 'bucket_document' AND key ->> 0 = %s AND op <> 'delete'"
 _NOT_SENT = """
@@ -53,7 +58,7 @@ def keep(stage: Staged, added_buckets: str) -> list[str]:
         "t.identity IN (SELECT identity FROM kept_version WHERE is_new)"
         " AND t.link_id IN (TABLE usable_link)",
     )
-    remarks = [_remove_rules(stage, *row) for row in stage.run(_AFFECTED_RULES)]
+    remarks = _follow_removed_links(stage)
     for name, endpoint in stage.run(_MOVED_BACK):
         remarks.append(f"The remote {name} leads to its former server again, {endpoint}.")
     for (name,) in stage.run(_NOT_SENT):
@@ -62,6 +67,17 @@ def keep(stage: Staged, added_buckets: str) -> list[str]:
             f" where they lead, and then run `objstore replication verify {name} --repair --all`."
         )
     return remarks
+
+
+def after_merge(stage: Staged) -> list[str]:
+    """Remove the rules that would send to the other history's bucket. Returns the conflicts."""
+    stage.run_file("replication_merge.sql")
+    return _follow_removed_links(stage)
+
+
+def _follow_removed_links(stage: Staged) -> list[str]:
+    stage.run(_RESYNC)
+    return [_remove_rules(stage, *row) for row in stage.run(_AFFECTED_RULES)]
 
 
 def _remove_rules(

@@ -17,6 +17,7 @@ from objstore_site.recovery import (
     columns,
     divergence,
     keeping_both,
+    kept_replication,
     kms_keys,
     locations,
     revocations,
@@ -153,6 +154,7 @@ def merge(stage: Staged, *, keeps_both: bool = False) -> Merged:
     result.conflicts += revoke_grants(
         stage, f"t.bucket_id IN (TABLE retained) AND NOT {has_returned}"
     )
+    result.conflicts += kept_replication.after_merge(stage)
     # Only one history can have extended a chain, though both may have delivered its last file.
     stage.take("audit_chain", "t.length > (SELECT length FROM audit_chain WHERE id = t.id)")
     stage.run(_EVENTS)

@@ -37,9 +37,6 @@ SELECT NULL, d.bucket_id, rule ->> 'destination'
   FROM bucket_document d, jsonb_array_elements(CASE WHEN d.kind = 'replication' THEN d.body::jsonb -> 'rules' END) rule
  WHERE d.kind = 'replication' AND d.bucket_id NOT IN (SELECT id FROM later.bucket UNION TABLE shared_bucket)
    AND NOT EXISTS (SELECT FROM replication_link l WHERE (l.bucket_id, l.destination) = (d.bucket_id, rule ->> 'destination'));
--- As after an edit of the rules, a pass clears the status of what is no longer to be sent.
-INSERT INTO replication_resync (bucket_id, token, backfill)
-SELECT bucket_id, gen_random_uuid(), '[]' FROM removed_link GROUP BY 1 ON CONFLICT DO NOTHING;
 
 CREATE TEMP TABLE usable_link ON COMMIT DROP AS
 SELECT id FROM replication_link EXCEPT SELECT id FROM unusable_link;

@@ -300,3 +300,36 @@ def test_access_does_not_go_back_to_another_remote_with_the_name_of_a_shared_buc
     copy.restore()
 
     assert copy.column("SELECT id FROM remote") == [Remote.objects.get().id]
+
+
+@pytest.mark.parametrize("has_namesake", [False, True])
+def test_a_merged_rule_sends_nothing_to_the_other_historys_bucket(source, copy, has_namesake):
+    bucket = source.bucket("Enabled")
+    tenant = control.get(bucket.bucket).tenant_id
+    copy.fork()
+    control.create(tenant, "copies", region="us-east-1")
+    replicate(bucket, "copies")
+    put(source, bucket, "secret")
+    with copy.in_copy():
+        control.create(tenant, "copies" if has_namesake else "other", region="us-east-1")
+
+    said = " ".join(copy.recover().merged.conflicts)
+
+    assert destinations(copy) == ([] if has_namesake else ["arn:aws:s3:::copies"])
+    assert copy.sql(BACKLOG) == ([] if has_namesake else [("secret", "put")])
+    assert ("loses its replication rules" in said) == has_namesake
+
+
+def test_an_own_rule_sends_nothing_to_a_merged_bucket_of_the_same_name(source, copy):
+    bucket = source.bucket("Enabled")
+    tenant = control.get(bucket.bucket).tenant_id
+    control.create(tenant, "copies", region="us-east-1")
+    copy.fork()
+    Bucket.objects.filter(name="copies").delete()
+    control.create(tenant, "copies", region="us-east-1")
+    with copy.in_copy():
+        replicate(bucket, "copies")
+
+    copy.recover()
+
+    assert destinations(copy) == []
