@@ -26,7 +26,12 @@ _RESYNC = """
 INSERT INTO replication_resync (bucket_id, token, backfill)
 SELECT bucket_id, gen_random_uuid(), '[]' FROM removed_link GROUP BY 1 ON CONFLICT DO NOTHING
 """
-_FORGET = "DELETE FROM merged WHERE tbl = 'bucket_document' AND key ->> 0 = %s AND op <> 'delete'"
+# A restore's report would otherwise say that these rules stay.
+_FORGET = """
+DELETE FROM merged WHERE tbl = 'bucket_document' AND op <> 'delete'
+   AND content ->> 'kind' = 'replication'
+   AND content ->> 'bucket_id' IN (SELECT bucket_id::text FROM removed_link)
+"""
 _NOT_SENT = """
 SELECT DISTINCT b.name
   FROM later.replication_transfer t JOIN kept_version k ON k.id = t.version_id
@@ -59,6 +64,7 @@ def keep(stage: Staged, added_buckets: str) -> list[str]:
         " AND t.link_id IN (TABLE usable_link)",
     )
     remarks = _follow_removed_links(stage)
+    stage.run(_FORGET)
     for name, endpoint in stage.run(_MOVED_BACK):
         remarks.append(f"The remote {name} leads to its former server again, {endpoint}.")
     for (name,) in stage.run(_NOT_SENT):
@@ -89,7 +95,6 @@ def _remove_rules(
         stage.run("UPDATE bucket_document SET body = %s WHERE id = %s", body, document)
     else:
         stage.run("DELETE FROM bucket_document WHERE id = %s", document)
-    stage.run(_FORGET, str(document))  # or the report would say that the rules stay
     return (
         f"The bucket {bucket} loses its replication rules for {', '.join(destinations)}, because"
         " one of the two was deleted or replaced. Check the destination before you set them again."
