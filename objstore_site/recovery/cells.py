@@ -45,8 +45,11 @@ SELECT name FROM bucket b WHERE id IN (TABLE shared_bucket) AND NOT EXISTS (
 _DELETED = "SELECT name FROM bucket WHERE id NOT IN (SELECT id FROM namespace_bucket) ORDER BY name"
 # The cell may serve clients long before it has rejoined, and the name may be another bucket's.
 _CLOSE_DELETED = """
-INSERT INTO bucket_document (bucket_id, kind, body, revision)
-SELECT id, 'cell_role', 'orphaned', 0 FROM bucket
+INSERT INTO bucket_document (id, bucket_id, kind, body, revision)
+SELECT last + row_number() OVER (), id, 'cell_role', 'orphaned', 0 FROM bucket,
+       -- The sequence is still behind the documents that were taken from the journal.
+       greatest(0, (SELECT max(id) FROM bucket_document),
+                (SELECT max(id) FROM later.bucket_document)) last
  WHERE id NOT IN (SELECT id FROM namespace_bucket) AND id NOT IN (SELECT id FROM later.bucket)
     ON CONFLICT (bucket_id, kind) DO UPDATE SET body = excluded.body
 """

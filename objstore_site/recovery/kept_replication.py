@@ -2,10 +2,14 @@
 
 from __future__ import annotations
 
+from collections.abc import Iterable
 from dataclasses import replace
+from uuid import UUID
 
 from buckets.configuration.replication import ReplicationConfiguration
-from objstore_site.recovery.staging import Staged
+from objstore_site.recovery import replication_routes
+from objstore_site.recovery.replication_routes import Histories
+from objstore_site.recovery.staging import Conflict, Staged
 
 # A shared bucket stays as it is now, even if access goes back.
 _REMOTES_OF_SHARED = """
@@ -15,22 +19,42 @@ _MOVED_BACK = """
 SELECT o.name, o.endpoint FROM remote o JOIN later.remote t USING (id)
  WHERE o.endpoint <> t.endpoint ORDER BY 1
 """
+_REMOVE_LINKS = """
+INSERT INTO removed_link SELECT l.id, bucket_id, destination
+  FROM unnest(%s::uuid[], %s::text[]) one (bucket_id, destination)
+  LEFT JOIN replication_link l USING (bucket_id, destination)
+"""
 _AFFECTED_RULES = """
-SELECT d.id, b.name, d.body, array_agg(DISTINCT l.destination)
+SELECT d.id, b.id::text, b.name, d.body, array_agg(DISTINCT l.destination)
   FROM removed_link l JOIN bucket b ON b.id = l.bucket_id
   JOIN bucket_document d ON d.bucket_id = b.id AND d.kind = 'replication'
- GROUP BY 1, 2, 3 ORDER BY 2
+ GROUP BY 1, 2, 3, 4 ORDER BY 3
 """
 # As after an edit of the rules, a pass clears the status of what is no longer to be sent.
 _RESYNC = """
 INSERT INTO replication_resync (bucket_id, token, backfill)
-SELECT bucket_id, gen_random_uuid(), '[]' FROM removed_link GROUP BY 1 ON CONFLICT DO NOTHING
+SELECT id, gen_random_uuid(), '[]' FROM bucket
+ WHERE id IN (SELECT bucket_id FROM removed_link) OR id = ANY (%s::uuid[]) ON CONFLICT DO NOTHING
 """
 # A restore's report would otherwise say that these rules stay.
 _FORGET = """
+DELETE FROM merged WHERE tbl = 'replication_link'
+   AND key ->> 0 IN (SELECT id::text FROM removed_link);
 DELETE FROM merged WHERE tbl = 'bucket_document' AND op <> 'delete'
    AND content ->> 'kind' = 'replication'
    AND content ->> 'bucket_id' IN (SELECT bucket_id::text FROM removed_link)
+"""
+# A later merge must not bring these links back. It then removes their rules again.
+_REMEMBER = """
+INSERT INTO merged SELECT 'replication_link', jsonb_build_array(id), 'undone delete'
+  FROM removed_link WHERE id IS NOT NULL
+"""
+# Each history created its own link to the destination, and the journal's was left out.
+_LOST_BACKLOG = """
+SELECT DISTINCT b.id, b.name
+  FROM merged m JOIN later.replication_link t ON t.id::text = m.content ->> 'link_id'
+  JOIN replication_link l USING (bucket_id, destination) JOIN bucket b ON b.id = l.bucket_id
+ WHERE m.tbl = 'replication_transfer' AND m.op = 'insert' AND l.id <> t.id ORDER BY 2
 """
 _NOT_SENT = """
 SELECT DISTINCT b.name
@@ -40,14 +64,16 @@ SELECT DISTINCT b.name
 """
 
 
-def prepare(stage: Staged) -> None:
-    """Record where the remotes led at the target, before the restore changes them."""
+def prepare(stage: Staged) -> Histories:
+    """Record where the rules and remotes of both sides lead, before anything is changed."""
     stage.run(
-        "CREATE TEMP TABLE remote_at_target ON COMMIT DROP AS SELECT id, endpoint FROM remote"
+        "CREATE TEMP TABLE remote_at_target ON COMMIT DROP AS SELECT id, endpoint FROM remote;"
+        " CREATE TEMP TABLE removed_link (id uuid, bucket_id uuid, destination text) ON COMMIT DROP"
     )
+    return replication_routes.of_histories(stage)
 
 
-def keep(stage: Staged, added_buckets: str) -> list[str]:
+def keep(stage: Staged, added_buckets: str, before: Histories) -> list[str]:
     """Call it once versions and access are settled. Returns what the operator should know.
 
     `added_buckets` is a query for the buckets that the restore has kept from after its target.
@@ -57,45 +83,73 @@ def keep(stage: Staged, added_buckets: str) -> list[str]:
     stage.require_placed("remote", _REMOTES_OF_SHARED)
     for table in ("replication_link", "replication_resync"):
         stage.take(table, is_added)
+    stage.run_file("replication_misdirected.sql")
+    _remove_links(
+        stage, replication_routes.contested(stage, winner=before.journal, loser=before.own)
+    )
     stage.run_file("replication_protect.sql")
     stage.take(
         "replication_plain_replica",
         "t.identity IN (SELECT identity FROM kept_version WHERE is_new)"
         " AND t.link_id IN (TABLE usable_link)",
     )
-    remarks = _follow_removed_links(stage)
+    stage.run(_RESYNC, [])
+    reason = "one of the two was deleted or replaced, or another tenant replicates there"
+    remarks = [one.text for one in _remove_rules(stage, reason)]
     stage.run(_FORGET)
     for name, endpoint in stage.run(_MOVED_BACK):
         remarks.append(f"The remote {name} leads to its former server again, {endpoint}.")
     for (name,) in stage.run(_NOT_SENT):
-        remarks.append(
-            f"Some of what stays in {name} has not been replicated. Check that it has rules and"
-            f" where they lead, and then run `objstore replication verify {name} --repair --all`."
-        )
+        remarks.append(f"Some of what stays in {name} has not been replicated. {_advice(name)}")
     return remarks
 
 
-def after_merge(stage: Staged) -> list[str]:
-    """Remove the rules that would send to the other history's bucket. Returns the conflicts."""
-    stage.run_file("replication_merge.sql")
-    return _follow_removed_links(stage)
-
-
-def _follow_removed_links(stage: Staged) -> list[str]:
-    stage.run(_RESYNC)
-    return [_remove_rules(stage, *row) for row in stage.run(_AFFECTED_RULES)]
-
-
-def _remove_rules(
-    stage: Staged, document: int, bucket: str, body: str, destinations: list[str]
-) -> str:
-    configuration = ReplicationConfiguration.loads(body)
-    if rules := [one for one in configuration.rules if one.destination not in destinations]:
-        body = replace(configuration, rules=rules).dumps()
-        stage.run("UPDATE bucket_document SET body = %s WHERE id = %s", body, document)
-    else:
-        stage.run("DELETE FROM bucket_document WHERE id = %s", document)
-    return (
-        f"The bucket {bucket} loses its replication rules for {', '.join(destinations)}, because"
-        " one of the two was deleted or replaced. Check the destination before you set them again."
+def after_merge(stage: Staged, before: Histories) -> list[str]:
+    """Remove the rules that would send where neither history did. Returns the conflicts."""
+    _remove_links(stage, replication_routes.mixed(stage, before))
+    _remove_links(
+        stage, replication_routes.contested(stage, winner=before.own, loser=before.journal)
     )
+    removed = _remove_rules(stage, "the changes of the two histories do not fit together")
+    stage.run(_REMEMBER)
+    stage.conflicts += removed
+    behind = dict(stage.run(_LOST_BACKLOG))
+    stage.run(_RESYNC, list(behind))
+    return [one.text for one in removed] + [
+        f"Some of what the other history wrote to {name} has not been replicated. {_advice(name)}"
+        for name in behind.values()
+    ]
+
+
+def _advice(bucket: str) -> str:
+    return (
+        "Check that it has rules and where they lead, and then run"
+        f" `objstore replication verify {bucket} --repair --all`."
+    )
+
+
+def _remove_links(stage: Staged, links: Iterable[tuple[UUID, str]]) -> None:
+    """Each is given as its bucket and destination. `_remove_rules` must follow."""
+    found = set(links)
+    stage.run(_REMOVE_LINKS, [bucket for bucket, _ in found], [arn for _, arn in found])
+    stage.run("DELETE FROM replication_link WHERE id IN (SELECT id FROM removed_link)")
+
+
+def _remove_rules(stage: Staged, reason: str) -> list[Conflict]:
+    """Remove the rules of the removed links."""
+    losses = []
+    for document, bucket_id, bucket, body, destinations in stage.run(_AFFECTED_RULES):
+        configuration = ReplicationConfiguration.loads(body)
+        if not (lost := sorted(configuration.destinations.intersection(destinations))):
+            continue
+        if rules := [one for one in configuration.rules if one.destination not in lost]:
+            rest = replace(configuration, rules=rules).dumps()
+            stage.run("UPDATE bucket_document SET body = %s WHERE id = %s", rest, document)
+        else:
+            stage.run("DELETE FROM bucket_document WHERE id = %s", document)
+        text = (
+            f"The bucket {bucket} loses its replication rules for {', '.join(lost)}, because"
+            f" {reason}. Check the destination before you set them again."
+        )
+        losses.append(Conflict(bucket_id, text, {"body": body}))
+    return losses

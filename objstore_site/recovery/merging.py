@@ -122,6 +122,7 @@ def merge(stage: Staged, *, keeps_both: bool = False) -> Merged:
     """
     result = Merged(reached=stage.report.reached, events_lost=stage.report.events_lost)
     divergence.find(stage)
+    routes = kept_replication.prepare(stage)
     kms_keys.combine(stage)
     stage.run(_KEEP_VERSIONING.format(table="bucket", other="later.bucket"))
     stage.run(_KEEP_VERSIONING.format(table="later.bucket", other="bucket"))
@@ -154,7 +155,7 @@ def merge(stage: Staged, *, keeps_both: bool = False) -> Merged:
     result.conflicts += revoke_grants(
         stage, f"t.bucket_id IN (TABLE retained) AND NOT {has_returned}"
     )
-    result.conflicts += kept_replication.after_merge(stage)
+    result.conflicts += kept_replication.after_merge(stage, routes)
     # Only one history can have extended a chain, though both may have delivered its last file.
     stage.take("audit_chain", "t.length > (SELECT length FROM audit_chain WHERE id = t.id)")
     stage.run(_EVENTS)

@@ -108,7 +108,7 @@ class Protected:
 def keep(stage: Staged, *, keeps_access: bool) -> Protected:
     """Without `keeps_access`, credentials and permissions go back. Locks never do."""
     kms_keys.combine(stage)
-    kept_replication.prepare(stage)
+    routes = kept_replication.prepare(stage)
     is_cell = cells.is_cell(stage)
     stage.run_file("versions_prepare.sql")
     stage.run_file("versions_protect.sql")
@@ -125,7 +125,7 @@ def keep(stage: Staged, *, keeps_access: bool) -> Protected:
         remarks += _keep_access(stage)
     if is_cell:
         remarks = cells.keep_the_rest(stage) + remarks
-    remarks += kept_replication.keep(stage, _ADDED_BUCKETS)
+    remarks += kept_replication.keep(stage, _ADDED_BUCKETS, routes)
     _keep_storage(stage)
     stage.take("audit")
     listed = [

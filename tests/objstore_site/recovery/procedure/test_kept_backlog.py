@@ -7,31 +7,55 @@ from buckets.configuration.replication import ReplicationConfiguration, Replicat
 from buckets.models import Bucket
 from objstore_core.base.errors import ConfigurationError
 from objstore_core.django_helpers import statements
+from objstore_core.tenants import accounts
 from objstore_features.namespace.models import Namespace
 from objstore_features.replication.models import Link, PlainReplica, Remote, Transfer
 from objstore_features.replication.transfers import backlog
 from tests.objstore_site.recovery.procedure.test_merging import HOLD, change
 
 DESTINATION = "arn:objstore:s3:west::copy"
+REMOTE = {"endpoint": "https://west.example", "secret": b"", "is_objstore": False}
 BACKLOG = "SELECT key, action FROM replication_transfer ORDER BY id"
+SOURCES = "SELECT name FROM bucket b JOIN replication_link l ON l.bucket_id = b.id"
 SELECTED = (
     "SELECT key FROM version v JOIN replication_selection s ON s.version_id = v.id ORDER BY 1"
 )
 
 
-def replicate(bucket, *destinations):
+def replicate(bucket, *destinations, prefix=None):
     """Set the rules as a request would. A name stands for a local bucket."""
     bucket_id = control.get(bucket.bucket).id
     arns = [one if ":" in one else f"arn:aws:s3:::{one}" for one in destinations or [DESTINATION]]
-    rules = [ReplicationRule(id=str(n), destination=arn) for n, arn in enumerate(arns)]
+    rules = [
+        ReplicationRule(id=str(n), destination=arn, prefix=prefix) for n, arn in enumerate(arns)
+    ]
     control.put_document(bucket_id, "replication", ReplicationConfiguration(rules=rules).dumps())
     Link.objects.filter(bucket_id=bucket_id).exclude(destination__in=arns).delete()
-    remote, _ = Remote.objects.get_or_create(name="west", secret=b"", is_objstore=False)
+    remote, _ = Remote.objects.get_or_create(name="west", defaults=REMOTE)
     for arn in arns:
         is_remote = arn == DESTINATION
         Link.objects.get_or_create(
             bucket_id=bucket_id, destination=arn, remote=remote if is_remote else None
         )
+
+
+def stop(bucket):
+    bucket_id = control.get(bucket.bucket).id
+    control.delete_document(bucket_id, "replication")
+    Link.objects.filter(bucket_id=bucket_id).delete()
+
+
+def recreate(name):
+    tenant = control.get(name).tenant_id
+    Bucket.objects.filter(name=name).delete()
+    control.create(tenant, name, region="us-east-1")
+
+
+def of_another_tenant(source):
+    bucket = source.bucket("Enabled")
+    accounts.create_tenant("rival")
+    Bucket.objects.filter(name=bucket.bucket).update(tenant=accounts.find_tenant("rival"))
+    return bucket
 
 
 def destinations(copy):
@@ -145,9 +169,7 @@ def test_nothing_later_is_sent_to_an_older_bucket_of_the_same_name(source, copy,
         replicate(bucket := source.bucket("Enabled"), name if age == "old rule" else DESTINATION)
     copy.fork()
     if is_replaced:
-        tenant = control.get(name).tenant_id
-        Bucket.objects.filter(name=name).delete()
-        control.create(tenant, name, region="us-east-1")
+        recreate(name)
     if age == "new bucket":
         bucket = source.bucket("Enabled")
     if age != "old rule":
@@ -302,34 +324,33 @@ def test_access_does_not_go_back_to_another_remote_with_the_name_of_a_shared_buc
     assert copy.column("SELECT id FROM remote") == [Remote.objects.get().id]
 
 
-@pytest.mark.parametrize("has_namesake", [False, True])
-def test_a_merged_rule_sends_nothing_to_the_other_historys_bucket(source, copy, has_namesake):
-    bucket = source.bucket("Enabled")
-    tenant = control.get(bucket.bucket).tenant_id
+@pytest.mark.parametrize("is_replaced", [False, True])
+def test_a_shared_bucket_sends_nothing_to_an_older_bucket_of_the_same_name(
+    source, copy, is_replaced
+):
+    name, bucket = source.bucket("Enabled").bucket, source.bucket("Enabled")
     copy.fork()
-    control.create(tenant, "copies", region="us-east-1")
-    replicate(bucket, "copies")
+    if is_replaced:
+        recreate(name)
+    replicate(bucket, name)
     put(source, bucket, "secret")
-    with copy.in_copy():
-        control.create(tenant, "copies" if has_namesake else "other", region="us-east-1")
+    share(bucket)
 
-    said = " ".join(copy.recover().merged.conflicts)
+    copy.restore()
 
-    assert destinations(copy) == ([] if has_namesake else ["arn:aws:s3:::copies"])
-    assert copy.sql(BACKLOG) == ([] if has_namesake else [("secret", "put")])
-    assert ("loses its replication rules" in said) == has_namesake
+    assert destinations(copy) == ([] if is_replaced else [f"arn:aws:s3:::{name}"])
+    assert copy.sql(BACKLOG) == ([] if is_replaced else [("secret", "put")])
 
 
-def test_an_own_rule_sends_nothing_to_a_merged_bucket_of_the_same_name(source, copy):
-    bucket = source.bucket("Enabled")
-    tenant = control.get(bucket.bucket).tenant_id
-    control.create(tenant, "copies", region="us-east-1")
+def test_a_rule_that_comes_back_leaves_a_remote_bucket_to_its_present_tenant(source, copy):
+    replicate(former := source.bucket("Enabled"))
     copy.fork()
-    Bucket.objects.filter(name="copies").delete()
-    control.create(tenant, "copies", region="us-east-1")
-    with copy.in_copy():
-        replicate(bucket, "copies")
+    stop(former)
+    replicate(present := of_another_tenant(source))
+    put(source, present, "locked", is_held=True)
 
-    copy.recover()
+    said = " ".join(copy.restore(restores_access=True).kept)
 
-    assert destinations(copy) == []
+    assert destinations(copy) == [DESTINATION]
+    assert copy.column(SOURCES) == [present.bucket]
+    assert f"{former.bucket} loses its replication rules" in said

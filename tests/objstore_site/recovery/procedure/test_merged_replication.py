@@ -1,0 +1,272 @@
+"""A merge sends nothing where neither history did, and leaves no rule that does nothing."""
+
+from contextlib import nullcontext
+
+import pytest
+
+from buckets import control
+from buckets.models import Bucket
+from objstore_features.replication.models import Remote
+from objstore_site.recovery import procedure
+from tests.objstore_site.recovery.procedure.test_kept_backlog import (
+    BACKLOG,
+    DESTINATION,
+    REMOTE,
+    SOURCES,
+    destinations,
+    of_another_tenant,
+    put,
+    recreate,
+    replicate,
+    stop,
+)
+from tests.objstore_site.recovery.procedure.test_repeated import AWAY, make_journal_newer
+
+LOSES = "loses its replication rules"
+either_way = pytest.mark.parametrize("is_own", [False, True])
+either_kind = pytest.mark.parametrize("is_remote", [False, True])
+
+
+def history(copy, is_own, bucket=None):
+    return copy.in_copy(bucket) if is_own else nullcontext(bucket)
+
+
+def narrow_rule(source, is_remote):
+    """A bucket that replicates `press/`, and the destination's ARN."""
+    arn = DESTINATION if is_remote else f"arn:aws:s3:::{source.bucket('Enabled').bucket}"
+    replicate(bucket := source.bucket("Enabled"), arn, prefix="press/")
+    return bucket, arn
+
+
+def redirect(arn, endpoint="https://new.example"):
+    if arn == DESTINATION:
+        Remote.objects.update(endpoint=endpoint)
+    else:
+        recreate(arn.rpartition(":")[2])
+
+
+def merge(copy, **plan):
+    return " ".join(copy.recover(**plan).merged.conflicts)
+
+
+@pytest.mark.parametrize("has_namesake", [False, True])
+def test_a_merged_rule_sends_nothing_to_the_other_historys_bucket(source, copy, has_namesake):
+    bucket = source.bucket("Enabled")
+    tenant = control.get(bucket.bucket).tenant_id
+    copy.fork()
+    control.create(tenant, "copies", region="us-east-1")
+    replicate(bucket, "copies")
+    put(source, bucket, "secret")
+    with copy.in_copy():
+        control.create(tenant, "copies" if has_namesake else "other", region="us-east-1")
+
+    said = " ".join(copy.recover().merged.conflicts)
+
+    assert destinations(copy) == ([] if has_namesake else ["arn:aws:s3:::copies"])
+    assert copy.sql(BACKLOG) == ([] if has_namesake else [("secret", "put")])
+    assert ("loses its replication rules" in said) == has_namesake
+
+
+def test_an_own_rule_sends_nothing_to_a_merged_bucket_of_the_same_name(source, copy):
+    bucket = source.bucket("Enabled")
+    tenant = control.get(bucket.bucket).tenant_id
+    control.create(tenant, "copies", region="us-east-1")
+    copy.fork()
+    Bucket.objects.filter(name="copies").delete()
+    control.create(tenant, "copies", region="us-east-1")
+    with copy.in_copy():
+        replicate(bucket, "copies")
+
+    copy.recover()
+
+    assert destinations(copy) == []
+
+
+@either_way
+@either_kind
+def test_a_wider_rule_does_not_follow_the_other_historys_destination(
+    source, copy, is_own, is_remote
+):
+    bucket, arn = narrow_rule(source, is_remote)
+    copy.fork()
+    with history(copy, is_own):
+        replicate(bucket, arn)
+    with history(copy, not is_own):
+        redirect(arn)
+
+    assert f"{LOSES} for {arn}" in merge(copy)
+    assert destinations(copy) == []
+
+
+@either_way
+def test_a_new_rule_does_not_follow_the_other_historys_endpoint(source, copy, is_own):
+    Remote.objects.create(name="west", **REMOTE)
+    bucket = source.bucket("Enabled")
+    copy.fork()
+    with history(copy, is_own):
+        replicate(bucket)
+    with history(copy, not is_own):
+        redirect(DESTINATION)
+
+    assert LOSES in merge(copy)
+    assert destinations(copy) == []
+
+
+@either_way
+@either_kind
+def test_the_changes_of_one_history_remove_nothing(source, copy, is_own, is_remote):
+    bucket, arn = narrow_rule(source, is_remote)
+    put(source, bucket, "press/old")
+    copy.fork()
+    with history(copy, is_own, bucket) as same:
+        redirect(arn)
+        replicate(bucket, arn)
+        put(source, same, "new")
+    source.bucket("")  # without news in the journal, nothing is merged
+
+    assert merge(copy) == ""
+    assert destinations(copy) == [arn]
+    assert copy.sql(BACKLOG) == [("press/old", "put"), ("new", "put")]
+
+
+@either_way
+@either_kind
+def test_a_backlog_follows_an_unchanged_rule_to_its_new_destination(
+    source, copy, is_own, is_remote
+):
+    bucket, arn = narrow_rule(source, is_remote)
+    copy.fork()
+    with history(copy, is_own, bucket) as same:
+        put(source, same, "press/new")
+    with history(copy, not is_own):
+        redirect(arn)
+
+    assert merge(copy) == ""
+    assert (destinations(copy), copy.sql(BACKLOG)) == ([arn], [("press/new", "put")])
+
+
+@either_kind
+def test_the_backlog_of_a_losing_rule_does_not_go_to_the_winners_destination(
+    source, copy, is_remote
+):
+    bucket, arn = narrow_rule(source, is_remote)
+    copy.fork()
+    replicate(bucket, arn)
+    put(source, bucket, "secret")
+    with copy.in_copy():
+        replicate(bucket, arn, prefix="press/public/")
+        redirect(arn)
+
+    assert LOSES in merge(copy)
+    assert (destinations(copy), copy.sql(BACKLOG)) == ([], [])
+
+
+def test_a_backlog_does_not_go_to_the_namesake_of_a_destination_that_stays(source, copy):
+    bucket, arn = narrow_rule(source, is_remote=False)
+    copy.fork()
+    redirect(arn)
+    put(source, bucket, "press/new")
+    with copy.in_copy():
+        redirect(arn)
+
+    assert LOSES in merge(copy)
+    assert (destinations(copy), copy.sql(BACKLOG)) == ([], [])
+
+
+def test_a_rule_whose_destination_was_deleted_finds_no_namesake(source, copy):
+    bucket = source.bucket("Enabled")
+    tenant = control.get(bucket.bucket).tenant_id
+    copy.fork()
+    control.create(tenant, "copies", region="us-east-1")
+    replicate(bucket, "copies")
+    Bucket.objects.filter(name="copies").delete()
+    with copy.in_copy():
+        control.create(tenant, "copies", region="us-east-1")
+
+    assert LOSES in merge(copy)
+    assert destinations(copy) == []
+
+
+@either_way
+@pytest.mark.parametrize("edit", ["adds", "removes"])
+def test_rules_and_links_agree_after_both_histories_edited_them(source, copy, is_own, edit):
+    second = f"arn:aws:s3:::{source.bucket('Enabled').bucket}"
+    before, after = [DESTINATION], [DESTINATION, second]
+    if edit == "removes":
+        before, after = after, before
+    replicate(bucket := source.bucket("Enabled"), *before)
+    copy.fork()
+    with history(copy, is_own):
+        replicate(bucket, *after)
+    with history(copy, not is_own):
+        replicate(bucket, *before, prefix="press/")
+
+    merge(copy)
+
+    assert destinations(copy) == (sorted(after) if is_own else [DESTINATION])
+
+
+def test_a_rule_goes_with_the_journals_remote_of_the_same_name(source, copy):
+    bucket = source.bucket("Enabled")
+    copy.fork()
+    replicate(bucket)
+    with copy.in_copy():
+        Remote.objects.create(name="west", **REMOTE)
+
+    assert LOSES in merge(copy)
+    assert destinations(copy) == []
+
+
+def test_two_tenants_do_not_end_up_with_one_remote_bucket(source, copy):
+    Remote.objects.create(name="west", **REMOTE)
+    own, other = source.bucket("Enabled"), of_another_tenant(source)
+    copy.fork()
+    replicate(other)
+    with copy.in_copy():
+        replicate(own)
+
+    assert f"{other.bucket} {LOSES}" in merge(copy)
+    assert (destinations(copy), copy.column(SOURCES)) == ([DESTINATION], [own.bucket])
+
+
+def test_a_merge_names_the_backlog_of_a_link_that_it_left_out(source, copy):
+    replicate(bucket := source.bucket("Enabled"))
+    stop(bucket)
+    copy.fork()
+    replicate(bucket)
+    put(source, bucket, "unsent")
+    with copy.in_copy():
+        replicate(bucket)
+
+    assert f"replication verify {bucket.bucket} --repair --all" in merge(copy)
+    assert destinations(copy) == [DESTINATION]
+    assert copy.column("SELECT count(*) FROM replication_resync") == [1]
+
+
+def test_an_automatic_merge_closes_a_bucket_that_loses_a_rule(source, copy):
+    bucket, arn = narrow_rule(source, is_remote=True)
+    copy.fork()
+    replicate(bucket)
+    with copy.in_copy():
+        redirect(arn)
+
+    [closed] = copy.recover(cause=procedure.AUTOMATIC).closed
+
+    assert f"The bucket {bucket.bucket} is closed" in closed
+    assert LOSES in closed
+
+
+def test_a_second_merge_brings_no_removed_rule_back(source, copy):
+    bucket, arn = narrow_rule(source, is_remote=True)
+    copy.fork(recovered=True)
+    redirect(arn)
+    with copy.in_copy():
+        replicate(bucket)
+    make_journal_newer(copy)
+    assert LOSES in merge(copy, without=AWAY)
+    make_journal_newer(copy)
+    put(source, bucket, "press/new")
+
+    merge(copy)
+
+    assert (destinations(copy), copy.sql(BACKLOG)) == ([], [])
