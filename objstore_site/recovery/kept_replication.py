@@ -8,7 +8,7 @@ from uuid import UUID
 
 from buckets.configuration.replication import ReplicationConfiguration
 from objstore_site.recovery import replication_routes
-from objstore_site.recovery.replication_routes import Histories
+from objstore_site.recovery.replication_routes import Changed, Histories
 from objstore_site.recovery.staging import Conflict, Staged
 
 # A shared bucket stays as it is now, even if access goes back.
@@ -49,12 +49,44 @@ _REMEMBER = """
 INSERT INTO merged SELECT 'replication_link', jsonb_build_array(id), 'undone delete'
   FROM removed_link WHERE id IS NOT NULL
 """
-# Each history created its own link to the destination, and the journal's was left out.
-_LOST_BACKLOG = """
-SELECT DISTINCT b.id, b.name
-  FROM merged m JOIN later.replication_link t ON t.id::text = m.content ->> 'link_id'
-  JOIN replication_link l USING (bucket_id, destination) JOIN bucket b ON b.id = l.bucket_id
- WHERE m.tbl = 'replication_transfer' AND m.op = 'insert' AND l.id <> t.id ORDER BY 2
+# Nobody has to review a bucket that one history deleted, or a rule that an earlier merge removed.
+_TO_REVIEW = """
+SELECT bucket_id::text FROM removed_link r LEFT JOIN later.replication_link t
+ USING (bucket_id, destination)
+ WHERE bucket_id NOT IN (TABLE retained) AND NOT EXISTS (
+       SELECT FROM touched WHERE (tbl, op) = ('replication_link', 'delete') AND r.id IS NULL
+          AND key = jsonb_build_array(t.id))
+"""
+# The versions that only one history chose for some links.
+_CHOSEN_HERE = """
+(SELECT link_id, version_id FROM replication_selection WHERE link_id = ANY (%(links)s)
+  UNION SELECT link_id, version_id FROM replication_transfer WHERE link_id = ANY (%(links)s))
+EXCEPT SELECT link_id, version_id FROM later.replication_selection
+EXCEPT SELECT link_id, version_id FROM later.replication_transfer
+"""
+_CHOSEN_THERE = """
+SELECT (content ->> 'link_id')::uuid AS link_id, (content ->> 'version_id')::uuid AS version_id
+  FROM merged WHERE tbl IN ('replication_selection', 'replication_transfer') AND op = 'insert'
+"""
+_DROP_UNMATCHED = """
+WITH chosen AS MATERIALIZED ({chosen}), unmatched AS (
+    SELECT link_id, version_id, bucket_id FROM chosen JOIN version v ON v.id = version_id
+     WHERE link_id = ANY (%(links)s)
+       AND link_id NOT IN (SELECT w.link_id FROM wanted_links(v, v.tags) w)
+), selections AS (
+    DELETE FROM replication_selection s USING unmatched u
+     WHERE (s.link_id, s.version_id) = (u.link_id, u.version_id)
+), transfers AS (
+    DELETE FROM replication_transfer t USING unmatched u
+     WHERE (t.link_id, t.version_id) = (u.link_id, u.version_id)
+)
+SELECT id, name FROM bucket WHERE id IN (SELECT bucket_id FROM unmatched)
+"""
+# Transfers of a replaced link are about to be pruned.
+_WITH_BACKLOG = """
+SELECT b.id, b.name FROM unnest(%s::uuid[], %s::uuid[]) one (former, merged)
+  JOIN replication_link l ON l.id = one.merged JOIN bucket b ON b.id = l.bucket_id
+ WHERE EXISTS (SELECT FROM replication_transfer WHERE link_id = one.former)
 """
 _NOT_SENT = """
 SELECT DISTINCT b.name
@@ -65,12 +97,18 @@ SELECT DISTINCT b.name
 
 
 def prepare(stage: Staged) -> Histories:
-    """Record where the rules and remotes of both sides lead, before anything is changed."""
+    """Record where the rules of both sides lead, before anything is changed."""
     stage.run(
-        "CREATE TEMP TABLE remote_at_target ON COMMIT DROP AS SELECT id, endpoint FROM remote;"
-        " CREATE TEMP TABLE removed_link (id uuid, bucket_id uuid, destination text) ON COMMIT DROP"
+        "CREATE TEMP TABLE removed_link (id uuid, bucket_id uuid, destination text) ON COMMIT DROP"
     )
     return replication_routes.of_histories(stage)
+
+
+def prepare_restore(stage: Staged) -> Histories:
+    stage.run(
+        "CREATE TEMP TABLE remote_at_target ON COMMIT DROP AS SELECT id, endpoint FROM remote"
+    )
+    return prepare(stage)
 
 
 def keep(stage: Staged, added_buckets: str, before: Histories) -> list[str]:
@@ -112,13 +150,30 @@ def after_merge(stage: Staged, before: Histories) -> list[str]:
     )
     removed = _remove_rules(stage, "the changes of the two histories do not fit together")
     stage.run(_REMEMBER)
-    stage.conflicts += removed
-    behind = dict(stage.run(_LOST_BACKLOG))
+    to_review = {bucket_id for (bucket_id,) in stage.run(_TO_REVIEW)} if removed else set()
+    stage.conflicts += [one for one in removed if one.owner in to_review]
+    behind = _settle_backlogs(stage, list(replication_routes.changed(stage, before)))
     stage.run(_RESYNC, list(behind))
     return [one.text for one in removed] + [
-        f"Some of what the other history wrote to {name} has not been replicated. {_advice(name)}"
-        for name in behind.values()
+        f"Some of what one history wrote to {name} may not be replicated. {_advice(name)}"
+        for name in sorted(behind.values())
     ]
+
+
+def _settle_backlogs(stage: Staged, changed: list[Changed]) -> dict[UUID, str]:
+    """A version follows its link to the other history's target only if the rules match it.
+
+    Returns the id and name of each bucket that loses part of its backlog.
+    """
+    replaced = [one for one in changed if one.former.link != one.merged.link]
+    pairs = [one.former.link for one in replaced], [one.merged.link for one in replaced]
+    behind = dict(stage.run(_WITH_BACKLOG, *pairs))
+    moved = [one for one in changed if one.former.link == one.merged.link and one.merged.target]
+    for is_own, chosen in ((True, _CHOSEN_HERE), (False, _CHOSEN_THERE)):
+        if links := [one.merged.link for one in moved if one.is_own == is_own]:
+            statement = _DROP_UNMATCHED.format(chosen=chosen).encode()
+            behind.update(stage.connection.execute(statement, {"links": links}).fetchall())
+    return behind
 
 
 def _advice(bucket: str) -> str:

@@ -186,7 +186,8 @@ def _merge_table(stage: Staged, table: str) -> list[str]:
         _touched(table, operation).replace("{key}", key) for operation in ("", "insert", "delete")
     )
     needed = f"coalesce({_NEEDED.get(table, 'false')}, false)"
-    is_ours = inserted if table in access_tables.IDENTITIES else touched
+    # Only workers update a link, which is no reason to keep one that the other history removed.
+    is_ours = inserted if table in (*access_tables.IDENTITIES, "replication_link") else touched
     stage.drop(table, f"NOT {is_ours} AND NOT {needed}")
     renamed = kms_keys.make_way(stage) if table == "kms_key" else []
     has_base = f"EXISTS (SELECT FROM base WHERE tbl = '{table}' AND base.key = {key})"

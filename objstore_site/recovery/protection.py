@@ -108,7 +108,7 @@ class Protected:
 def keep(stage: Staged, *, keeps_access: bool) -> Protected:
     """Without `keeps_access`, credentials and permissions go back. Locks never do."""
     kms_keys.combine(stage)
-    routes = kept_replication.prepare(stage)
+    routes = kept_replication.prepare_restore(stage)
     is_cell = cells.is_cell(stage)
     stage.run_file("versions_prepare.sql")
     stage.run_file("versions_protect.sql")

@@ -7,12 +7,13 @@ from __future__ import annotations
 
 from collections import defaultdict
 from collections.abc import Iterator
-from dataclasses import dataclass, field
+from dataclasses import dataclass, field, replace
+from functools import cached_property
 from itertools import permutations
 from typing import NamedTuple
 from uuid import UUID
 
-from buckets.configuration.replication import ReplicationConfiguration
+from buckets.configuration.replication import ReplicationConfiguration, ReplicationRule
 from objstore_features.replication.peers.claims import server_of
 from objstore_site.recovery.staging import Staged
 
@@ -30,30 +31,13 @@ _RULES = """
 SELECT b.id, d.body FROM {schema}bucket_document d JOIN {schema}bucket b ON b.id = d.bucket_id
  WHERE d.kind = 'replication'
 """
-# Whether the link has versions that only this database, or only the journal, chose for it.
-_OWN_BACKLOG = """
-WITH link AS (SELECT %s::uuid AS link_id)
-SELECT EXISTS (
-    SELECT FROM (SELECT version_id FROM replication_selection JOIN link USING (link_id)
-           UNION SELECT version_id FROM replication_transfer JOIN link USING (link_id)
-          EXCEPT SELECT version_id FROM later.replication_selection JOIN link USING (link_id)
-          EXCEPT SELECT version_id FROM later.replication_transfer JOIN link USING (link_id)) own
-      JOIN version v ON v.id = own.version_id)
-"""
-_JOURNAL_BACKLOG = """
-SELECT EXISTS (
-    SELECT FROM merged m JOIN version v ON v.id::text = m.content ->> 'version_id'
-     WHERE m.tbl IN ('replication_selection', 'replication_transfer') AND m.op = 'insert'
-       AND m.content ->> 'link_id' = %s::text)
-"""
-_HAS_BUCKET = "SELECT 1 FROM bucket WHERE id = %s"
 
 
 class Route(NamedTuple):
     """A link, and where it leads."""
 
     link: UUID
-    # A remote's endpoint or a local bucket's id. None if no bucket has the name.
+    # A remote's server or a local bucket's id. None if no bucket has the name.
     target: str | None
     is_remote: bool
     tenant: UUID
@@ -64,13 +48,20 @@ class Route(NamedTuple):
 class BucketRoutes:
     """The replication document of a bucket, and its links by destination."""
 
-    rules: str | None = None
+    body: str | None = None
     routes: dict[str, Route] = field(default_factory=dict)
 
-    def setting(self, destination: str) -> tuple[str | None, bool, str | None]:
+    @cached_property
+    def configuration(self) -> ReplicationConfiguration | None:
+        return None if self.body is None else ReplicationConfiguration.loads(self.body)
+
+    def setting(self, destination: str) -> tuple[object, ...]:
         """All that decides what is sent to this destination, and where it arrives."""
-        route = self.routes.get(destination)
-        return self.rules, route is not None, route.target if route else None
+        route, found = self.routes.get(destination), self.configuration
+        rules = (
+            [_effect(one) for one in found.rules if one.destination == destination] if found else []
+        )
+        return rules, found.run_as if found and rules else None, route and (route.target,)
 
 
 Routes = dict[UUID, BucketRoutes]
@@ -83,6 +74,14 @@ class Histories(NamedTuple):
     journal: Routes
 
 
+class Changed(NamedTuple):
+    """A link of one history, and the one with that bucket and destination after a merge."""
+
+    is_own: bool
+    former: Route
+    merged: Route
+
+
 def of_histories(stage: Staged) -> Histories:
     return Histories(_read(stage), _read(stage, "later."))
 
@@ -93,16 +92,24 @@ def mixed(stage: Staged, before: Histories) -> Iterator[tuple[UUID, str]]:
         own, journal = (side.get(bucket, BucketRoutes()) for side in before)
         if own == journal == merged:
             continue
-        named = ReplicationConfiguration.loads(merged.rules).destinations if merged.rules else set()
+        named = merged.configuration.destinations if merged.configuration else set()
         for destination in sorted(named | merged.routes.keys()):
             route = merged.routes.get(destination)
             if route and route.target is None and destination in named:
                 continue  # nothing can be sent, as after the deletion of a destination
             chosen = own.setting(destination), journal.setting(destination)
-            if merged.setting(destination) not in chosen or (
-                route and _has_foreign_backlog(stage, destination, merged, own, journal)
-            ):
+            if merged.setting(destination) not in chosen:
                 yield bucket, destination
+
+
+def changed(stage: Staged, before: Histories) -> Iterator[Changed]:
+    """After a merge: the links that were replaced, or that lead elsewhere than they did."""
+    for bucket, found in _read(stage).items():
+        for destination, merged in found.routes.items():
+            for history in before:
+                former = history[bucket].routes.get(destination) if bucket in history else None
+                if former and (former.link, former.target) != (merged.link, merged.target):
+                    yield Changed(history is before.own, former, merged)
 
 
 def contested(stage: Staged, *, winner: Routes, loser: Routes) -> Iterator[tuple[UUID, str]]:
@@ -113,10 +120,12 @@ def contested(stage: Staged, *, winner: Routes, loser: Routes) -> Iterator[tuple
     claims = defaultdict(list)
     for bucket, found in _read(stage).items():
         for destination, route in found.routes.items():
-            if route.is_remote and route.target:
-                place = server_of(route.target), destination.rpartition(":")[2]
+            if route.is_remote:
+                place = route.target, destination.rpartition(":")[2]
                 claims[place].append((bucket, destination, route))
     for claimants in claims.values():
+        if len({route.tenant for _, _, route in claimants}) == 1:
+            continue
         for one, other in permutations(claimants, 2):
             route, rival = one[2], other[2]
             may_share = route.has_private_remote and rival.has_private_remote
@@ -129,9 +138,12 @@ def contested(stage: Staged, *, winner: Routes, loser: Routes) -> Iterator[tuple
 def _read(stage: Staged, schema: str = "") -> Routes:
     found: Routes = defaultdict(BucketRoutes)
     for bucket, body in stage.run(_RULES.format(schema=schema)):
-        found[bucket].rules = body
-    for bucket, destination, *route in stage.run(_LINKS.format(schema=schema)):
-        found[bucket].routes[destination] = Route(*route)
+        found[bucket].body = body
+    for bucket, destination, *columns in stage.run(_LINKS.format(schema=schema)):
+        route = Route(*columns)
+        if route.is_remote:
+            route = route._replace(target=str(server_of(route.target or "")))
+        found[bucket].routes[destination] = route
     return dict(found)
 
 
@@ -139,19 +151,8 @@ def _has(history: Routes, bucket: UUID, destination: str, route: Route) -> bool:
     return bucket in history and history[bucket].routes.get(destination) == route
 
 
-def _has_foreign_backlog(
-    stage: Staged, destination: str, merged: BucketRoutes, own: BucketRoutes, journal: BucketRoutes
-) -> bool:
-    """Whether versions that one history chose for its own target would go to the other's.
-
-    They may follow equal rules to a target that has replaced theirs, as in a running store.
-    """
-    link, target = merged.routes[destination][:2]
-    for side, query in ((own, _OWN_BACKLOG), (journal, _JOURNAL_BACKLOG)):
-        former = side.routes.get(destination)
-        if former is None or former.link != link or former.target == target:
-            continue
-        is_replaced = former.is_remote or not stage.run(_HAS_BUCKET, former.target)
-        if not (is_replaced and side.rules == merged.rules) and stage.run(query, link)[0][0]:
-            return True
-    return False
+def _effect(rule: ReplicationRule) -> ReplicationRule:
+    """The rule without what differs only by the client that saved it."""
+    return replace(
+        rule, id="-", prefix=rule.prefix or "", has_filter_element=True, xml_elements=None
+    )

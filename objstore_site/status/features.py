@@ -11,6 +11,7 @@ from django.db.models import OuterRef, Subquery
 from objects.models import RemoteCopy
 from objstore_core.base import clock
 from objstore_core.base.wording import counted
+from objstore_core.django_helpers import statements
 from objstore_core.jobs.models import FAILED, Job, JobFamily
 from objstore_features.activity import capacity
 from objstore_features.cdn import purges as cdn_purges
@@ -24,6 +25,16 @@ from objstore_features.replication.models import Link, MinioVolume, Transfer
 _FULL_SOON = timedelta(days=30)
 # The same as in the alert ObjstoreReplicationLag.
 _MAX_LAG = timedelta(minutes=15)
+# A restore or merge by an earlier release could leave these.
+_RULES_WITHOUT_LINK = """
+SELECT DISTINCT b.name, rule ->> 'destination'
+  FROM bucket_document d JOIN bucket b ON b.id = d.bucket_id,
+       jsonb_array_elements(CASE WHEN kind = 'replication' THEN body::jsonb -> 'rules' END) rule
+ WHERE kind = 'replication' AND NOT EXISTS (
+       SELECT FROM replication_link l
+        WHERE l.bucket_id = b.id AND l.destination = rule ->> 'destination')
+ ORDER BY 1, 2
+"""
 
 
 def problems() -> list[Problem]:
@@ -71,6 +82,13 @@ def _replication() -> Iterator[Problem]:
             text = f"Replication of {bucket} to {destination} {state.rstrip('.')}."
             fix = "It continues by itself once the cause is removed."
             yield _warning("replication-stalled", text, fix, f"{bucket}/{destination}")
+    for bucket, destination in statements.rows(_RULES_WITHOUT_LINK):
+        text = f"The rules of {bucket} for {destination} send nothing."
+        fix = (
+            "Check the destination, save the rules again, and run"
+            f" `objstore replication verify {bucket} --repair --all`."
+        )
+        yield _warning("replication-stalled", text, fix, f"{bucket}/{destination}")
 
 
 def _outside() -> Iterator[Problem]:

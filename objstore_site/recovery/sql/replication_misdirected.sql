@@ -14,9 +14,12 @@ SELECT l.id, l.bucket_id, l.destination
   FROM replication_link l
   LEFT JOIN bucket holder ON l.remote_id IS NULL AND holder.name = split_part(l.destination, ':', -1)
  WHERE CASE
-       -- A shared bucket keeps its rules and remotes, but its local destination may go back.
+       -- A shared bucket keeps its rules and remotes, but its local destination may go back. Only rules that are as
+       -- old as the target may send to a deleted bucket that returns, and only if no other has the name by now.
        WHEN l.bucket_id IN (TABLE shared_bucket)
        THEN holder.id IS NOT NULL AND l.id IN (TABLE unusable_link)
+        AND (holder.name IN (SELECT name FROM later.bucket) OR l.bucket_id::text IN (
+                 SELECT content ->> 'bucket_id' FROM merged WHERE tbl = 'bucket_document' AND content ->> 'kind' = 'replication'))
        -- A link from after the target must lead where it did.
        WHEN l.id::text IN (SELECT key ->> 0 FROM merged WHERE tbl = 'replication_link' AND op = 'insert')
        THEN l.id IN (TABLE unusable_link)

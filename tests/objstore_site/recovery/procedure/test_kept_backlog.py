@@ -342,6 +342,24 @@ def test_a_shared_bucket_sends_nothing_to_an_older_bucket_of_the_same_name(
     assert copy.sql(BACKLOG) == ([] if is_replaced else [("secret", "put")])
 
 
+@pytest.mark.parametrize("is_widened", [False, True])
+def test_a_shared_buckets_deleted_destination_returns_only_to_its_own_rules(
+    source, copy, is_widened
+):
+    name = source.bucket("Enabled").bucket
+    replicate(bucket := source.bucket("Enabled"), name, prefix="press/")
+    copy.fork()
+    if is_widened:
+        recreate(name)
+        replicate(bucket, name)
+    Bucket.objects.filter(name=name).delete()
+    share(bucket)
+
+    copy.restore()
+
+    assert destinations(copy) == ([] if is_widened else [f"arn:aws:s3:::{name}"])
+
+
 def test_a_rule_that_comes_back_leaves_a_remote_bucket_to_its_present_tenant(source, copy):
     replicate(former := source.bucket("Enabled"))
     copy.fork()

@@ -6,13 +6,16 @@ import pytest
 
 from buckets import control
 from buckets.models import Bucket
-from objstore_features.replication.models import Remote
+from objstore_features.replication.models import Link, Remote
 from objstore_site.recovery import procedure
+from objstore_site.status import features
 from tests.objstore_site.recovery.procedure.test_kept_backlog import (
     BACKLOG,
     DESTINATION,
     REMOTE,
+    SELECTED,
     SOURCES,
+    deliver,
     destinations,
     of_another_tenant,
     put,
@@ -145,32 +148,96 @@ def test_a_backlog_follows_an_unchanged_rule_to_its_new_destination(
     assert (destinations(copy), copy.sql(BACKLOG)) == ([arn], [("press/new", "put")])
 
 
+@either_way
 @either_kind
-def test_the_backlog_of_a_losing_rule_does_not_go_to_the_winners_destination(
-    source, copy, is_remote
+def test_only_what_the_rules_match_follows_them_to_a_new_destination(
+    source, copy, is_own, is_remote
 ):
     bucket, arn = narrow_rule(source, is_remote)
+    put(source, bucket, "press/old")
     copy.fork()
+    with history(copy, is_own, bucket) as same:
+        for key in ("press/public/new", "press/secret", "press/sent"):
+            put(source, same, key)
+        deliver("press/sent")
+    with history(copy, not is_own):
+        replicate(bucket, arn, prefix="press/public/")
+        redirect(arn)
+
+    result = copy.recover(cause=procedure.AUTOMATIC)
+
+    assert (destinations(copy), result.closed) == ([arn], [])
+    assert copy.sql(BACKLOG) == [("press/old", "put"), ("press/public/new", "put")]
+    assert copy.column(SELECTED) == ["press/old", "press/public/new"]
+    assert "may not be replicated" in " ".join(result.merged.conflicts)
+
+
+def test_the_backlog_of_a_losing_rule_does_not_go_to_the_winners_destination(source, copy):
+    bucket, arn = narrow_rule(source, is_remote=False)
+    copy.fork()
+    redirect(arn)
     replicate(bucket, arn)
     put(source, bucket, "secret")
     with copy.in_copy():
         replicate(bucket, arn, prefix="press/public/")
         redirect(arn)
 
-    assert LOSES in merge(copy)
-    assert (destinations(copy), copy.sql(BACKLOG)) == ([], [])
+    merge(copy)
+
+    assert (destinations(copy), copy.sql(BACKLOG)) == ([arn], [])
 
 
-def test_a_backlog_does_not_go_to_the_namesake_of_a_destination_that_stays(source, copy):
-    bucket, arn = narrow_rule(source, is_remote=False)
+@either_way
+def test_a_rule_for_another_destination_is_no_change_of_this_one(source, copy, is_own):
+    second = f"arn:aws:s3:::{source.bucket('Enabled').bucket}"
+    replicate(bucket := source.bucket("Enabled"))
     copy.fork()
-    redirect(arn)
-    put(source, bucket, "press/new")
-    with copy.in_copy():
-        redirect(arn)
+    with history(copy, is_own):
+        replicate(bucket, second, DESTINATION)
+    with history(copy, not is_own):
+        redirect(DESTINATION)
 
-    assert LOSES in merge(copy)
-    assert (destinations(copy), copy.sql(BACKLOG)) == ([], [])
+    assert merge(copy) == ""
+    assert destinations(copy) == [second, DESTINATION]
+
+
+def test_another_spelling_of_an_endpoint_is_no_move(source, copy):
+    bucket, arn = narrow_rule(source, is_remote=True)
+    copy.fork()
+    replicate(bucket)
+    with copy.in_copy():
+        redirect(arn, "https://west.example:443")
+
+    assert (merge(copy), destinations(copy)) == ("", [arn])
+
+
+def test_a_workers_note_on_a_link_does_not_keep_it(source, copy):
+    replicate(bucket := source.bucket("Enabled"))
+    copy.fork()
+    stop(bucket)
+    Remote.objects.all().delete()
+    replicate(bucket)
+    put(source, bucket, "unsent")
+    with copy.in_copy():
+        Link.objects.update(history="probed")
+
+    assert (merge(copy), destinations(copy)) == ("", [DESTINATION])
+    assert copy.sql(BACKLOG) == [("unsent", "put")]
+
+
+@either_way
+def test_a_deleted_bucket_that_stays_loses_its_rules_but_is_not_closed(source, copy, is_own):
+    replicate(bucket := source.bucket("Enabled"))
+    copy.fork()
+    with history(copy, is_own):
+        control.delete(control.get(bucket.bucket).id)
+    with history(copy, not is_own, bucket) as same:
+        put(source, same, "new")
+
+    result = copy.recover(cause=procedure.AUTOMATIC)
+
+    assert (destinations(copy), result.closed) == ([], [])
+    assert LOSES in " ".join(result.merged.conflicts)
 
 
 def test_a_rule_whose_destination_was_deleted_finds_no_namesake(source, copy):
@@ -229,13 +296,14 @@ def test_two_tenants_do_not_end_up_with_one_remote_bucket(source, copy):
     assert (destinations(copy), copy.column(SOURCES)) == ([DESTINATION], [own.bucket])
 
 
-def test_a_merge_names_the_backlog_of_a_link_that_it_left_out(source, copy):
+@either_way
+def test_a_merge_names_the_backlog_of_a_link_that_was_replaced(source, copy, is_own):
     replicate(bucket := source.bucket("Enabled"))
-    stop(bucket)
     copy.fork()
-    replicate(bucket)
-    put(source, bucket, "unsent")
-    with copy.in_copy():
+    with history(copy, is_own, bucket) as same:
+        put(source, same, "unsent")
+    with history(copy, not is_own):
+        stop(bucket)
         replicate(bucket)
 
     assert f"replication verify {bucket.bucket} --repair --all" in merge(copy)
@@ -256,17 +324,32 @@ def test_an_automatic_merge_closes_a_bucket_that_loses_a_rule(source, copy):
     assert LOSES in closed
 
 
-def test_a_second_merge_brings_no_removed_rule_back(source, copy):
+@either_way
+def test_a_second_merge_brings_no_removed_rule_back_and_closes_nothing(source, copy, is_own):
     bucket, arn = narrow_rule(source, is_remote=True)
     copy.fork(recovered=True)
-    redirect(arn)
-    with copy.in_copy():
+    with history(copy, is_own):
         replicate(bucket)
+    with history(copy, not is_own):
+        redirect(arn)
     make_journal_newer(copy)
     assert LOSES in merge(copy, without=AWAY)
     make_journal_newer(copy)
     put(source, bucket, "press/new")
 
-    merge(copy)
+    result = copy.recover(cause=procedure.AUTOMATIC)
 
-    assert (destinations(copy), copy.sql(BACKLOG)) == ([], [])
+    assert (destinations(copy), copy.sql(BACKLOG), result.closed) == ([], [], [])
+
+
+def test_status_names_a_rule_that_an_earlier_release_left_without_its_link(source):
+    def stalled():
+        return [one.problem for one in features.problems() if one.code == "replication-stalled"]
+
+    second = source.bucket("Enabled").bucket
+    replicate(bucket := source.bucket("Enabled"), DESTINATION, second)
+    assert stalled() == []
+
+    Link.objects.filter(destination=DESTINATION).delete()
+
+    assert stalled() == [f"The rules of {bucket.bucket} for {DESTINATION} send nothing."]
