@@ -7,8 +7,8 @@ from dataclasses import replace
 from uuid import UUID
 
 from buckets.configuration.replication import ReplicationConfiguration
-from objstore_site.recovery import replication_routes
-from objstore_site.recovery.replication_routes import Changed, Histories
+from objstore_site.recovery import merged_backlog, replication_routes
+from objstore_site.recovery.replication_routes import Histories
 from objstore_site.recovery.staging import Conflict, Staged
 
 # A shared bucket stays as it is now, even if access goes back.
@@ -56,37 +56,6 @@ SELECT bucket_id::text FROM removed_link r LEFT JOIN later.replication_link t
  WHERE bucket_id NOT IN (TABLE retained) AND NOT EXISTS (
        SELECT FROM touched WHERE (tbl, op) = ('replication_link', 'delete') AND r.id IS NULL
           AND key = jsonb_build_array(t.id))
-"""
-# The versions that only one history chose for some links.
-_CHOSEN_HERE = """
-(SELECT link_id, version_id FROM replication_selection WHERE link_id = ANY (%(links)s)
-  UNION SELECT link_id, version_id FROM replication_transfer WHERE link_id = ANY (%(links)s))
-EXCEPT SELECT link_id, version_id FROM later.replication_selection
-EXCEPT SELECT link_id, version_id FROM later.replication_transfer
-"""
-_CHOSEN_THERE = """
-SELECT (content ->> 'link_id')::uuid AS link_id, (content ->> 'version_id')::uuid AS version_id
-  FROM merged WHERE tbl IN ('replication_selection', 'replication_transfer') AND op = 'insert'
-"""
-_DROP_UNMATCHED = """
-WITH chosen AS MATERIALIZED ({chosen}), unmatched AS (
-    SELECT link_id, version_id, bucket_id FROM chosen JOIN version v ON v.id = version_id
-     WHERE link_id = ANY (%(links)s)
-       AND link_id NOT IN (SELECT w.link_id FROM wanted_links(v, v.tags) w)
-), selections AS (
-    DELETE FROM replication_selection s USING unmatched u
-     WHERE (s.link_id, s.version_id) = (u.link_id, u.version_id)
-), transfers AS (
-    DELETE FROM replication_transfer t USING unmatched u
-     WHERE (t.link_id, t.version_id) = (u.link_id, u.version_id)
-)
-SELECT id, name FROM bucket WHERE id IN (SELECT bucket_id FROM unmatched)
-"""
-# Transfers of a replaced link are about to be pruned.
-_WITH_BACKLOG = """
-SELECT b.id, b.name FROM unnest(%s::uuid[], %s::uuid[]) one (former, merged)
-  JOIN replication_link l ON l.id = one.merged JOIN bucket b ON b.id = l.bucket_id
- WHERE EXISTS (SELECT FROM replication_transfer WHERE link_id = one.former)
 """
 _NOT_SENT = """
 SELECT DISTINCT b.name
@@ -152,28 +121,12 @@ def after_merge(stage: Staged, before: Histories) -> list[str]:
     stage.run(_REMEMBER)
     to_review = {bucket_id for (bucket_id,) in stage.run(_TO_REVIEW)} if removed else set()
     stage.conflicts += [one for one in removed if one.owner in to_review]
-    behind = _settle_backlogs(stage, list(replication_routes.changed(stage, before)))
+    behind = merged_backlog.settle(stage, before)
     stage.run(_RESYNC, list(behind))
     return [one.text for one in removed] + [
         f"Some of what one history wrote to {name} may not be replicated. {_advice(name)}"
         for name in sorted(behind.values())
     ]
-
-
-def _settle_backlogs(stage: Staged, changed: list[Changed]) -> dict[UUID, str]:
-    """A version follows its link to the other history's target only if the rules match it.
-
-    Returns the id and name of each bucket that loses part of its backlog.
-    """
-    replaced = [one for one in changed if one.former.link != one.merged.link]
-    pairs = [one.former.link for one in replaced], [one.merged.link for one in replaced]
-    behind = dict(stage.run(_WITH_BACKLOG, *pairs))
-    moved = [one for one in changed if one.former.link == one.merged.link and one.merged.target]
-    for is_own, chosen in ((True, _CHOSEN_HERE), (False, _CHOSEN_THERE)):
-        if links := [one.merged.link for one in moved if one.is_own == is_own]:
-            statement = _DROP_UNMATCHED.format(chosen=chosen).encode()
-            behind.update(stage.connection.execute(statement, {"links": links}).fetchall())
-    return behind
 
 
 def _advice(bucket: str) -> str:

@@ -74,21 +74,13 @@ class Histories(NamedTuple):
     journal: Routes
 
 
-class Changed(NamedTuple):
-    """A link of one history, and the one with that bucket and destination after a merge."""
-
-    is_own: bool
-    former: Route
-    merged: Route
-
-
 def of_histories(stage: Staged) -> Histories:
-    return Histories(_read(stage), _read(stage, "later."))
+    return Histories(read(stage), read(stage, "later."))
 
 
 def mixed(stage: Staged, before: Histories) -> Iterator[tuple[UUID, str]]:
     """After a merge: each bucket and destination that has parts of both histories."""
-    for bucket, merged in _read(stage).items():
+    for bucket, merged in read(stage).items():
         own, journal = (side.get(bucket, BucketRoutes()) for side in before)
         if own == journal == merged:
             continue
@@ -102,23 +94,13 @@ def mixed(stage: Staged, before: Histories) -> Iterator[tuple[UUID, str]]:
                 yield bucket, destination
 
 
-def changed(stage: Staged, before: Histories) -> Iterator[Changed]:
-    """After a merge: the links that were replaced, or that lead elsewhere than they did."""
-    for bucket, found in _read(stage).items():
-        for destination, merged in found.routes.items():
-            for history in before:
-                former = history[bucket].routes.get(destination) if bucket in history else None
-                if former and (former.link, former.target) != (merged.link, merged.target):
-                    yield Changed(history is before.own, former, merged)
-
-
 def contested(stage: Staged, *, winner: Routes, loser: Routes) -> Iterator[tuple[UUID, str]]:
     """Each bucket and destination that now shares a remote bucket with another tenant.
 
     A request would have been refused (`claims.rival_of`). The links of `winner` keep their claims.
     """
     claims = defaultdict(list)
-    for bucket, found in _read(stage).items():
+    for bucket, found in read(stage).items():
         for destination, route in found.routes.items():
             if route.is_remote:
                 place = route.target, destination.rpartition(":")[2]
@@ -135,7 +117,8 @@ def contested(stage: Staged, *, winner: Routes, loser: Routes) -> Iterator[tuple
                 yield one[:2]
 
 
-def _read(stage: Staged, schema: str = "") -> Routes:
+def read(stage: Staged, schema: str = "") -> Routes:
+    """The routes as they are now, by bucket id."""
     found: Routes = defaultdict(BucketRoutes)
     for bucket, body in stage.run(_RULES.format(schema=schema)):
         found[bucket].body = body

@@ -1,12 +1,16 @@
 """A merge sends nothing where neither history did, and leaves no rule that does nothing."""
 
 from contextlib import nullcontext
+from uuid import uuid4
 
 import pytest
+from django.db.models import F
 
 from buckets import control
+from buckets.configuration.replication import ReplicationConfiguration, ReplicationRule
 from buckets.models import Bucket
-from objstore_features.replication.models import Link, Remote
+from objstore_features.replication.models import Link, Remote, Resync, Transfer
+from objstore_features.replication.transfers import backlog
 from objstore_site.recovery import procedure
 from objstore_site.status import features
 from tests.objstore_site.recovery.procedure.test_kept_backlog import (
@@ -23,8 +27,10 @@ from tests.objstore_site.recovery.procedure.test_kept_backlog import (
     replicate,
     stop,
 )
+from tests.objstore_site.recovery.procedure.test_merging import HOLD, change
 from tests.objstore_site.recovery.procedure.test_repeated import AWAY, make_journal_newer
 
+BACKFILL = "SELECT backfill FROM replication_resync"
 LOSES = "loses its replication rules"
 either_way = pytest.mark.parametrize("is_own", [False, True])
 either_kind = pytest.mark.parametrize("is_remote", [False, True])
@@ -170,6 +176,88 @@ def test_only_what_the_rules_match_follows_them_to_a_new_destination(
     assert copy.sql(BACKLOG) == [("press/old", "put"), ("press/public/new", "put")]
     assert copy.column(SELECTED) == ["press/old", "press/public/new"]
     assert "may not be replicated" in " ".join(result.merged.conflicts)
+
+
+@either_way
+def test_what_the_moving_history_has_sent_is_not_queued_for_its_new_destination(
+    source, copy, is_own
+):
+    bucket, arn = narrow_rule(source, is_remote=True)
+    put(source, bucket, "press/secret")
+    copy.fork()
+    with history(copy, is_own):
+        deliver("press/secret")
+        replicate(bucket, arn, prefix="press/public/")
+        redirect(arn)
+    with history(copy, not is_own):
+        Transfer.objects.update(attempted_at=F("since"))  # as a worker does after a failover
+
+    merge(copy)
+
+    assert (copy.column(SELECTED), copy.sql(BACKLOG)) == (["press/secret"], [])
+
+
+@either_way
+def test_a_hold_costs_the_moving_history_none_of_its_backlog(source, copy, is_own):
+    bucket, arn = narrow_rule(source, is_remote=True)
+    put(source, bucket, "press/old")
+    copy.fork()
+    with history(copy, is_own):
+        replicate(bucket, arn, prefix="press/public/")
+        redirect(arn)
+    with history(copy, not is_own, bucket) as same:
+        change(source, same, "press/old", HOLD)
+
+    assert merge(copy) == ""
+    assert copy.column(SELECTED) == ["press/old"]
+    assert copy.sql(BACKLOG) == [("press/old", "put"), ("press/old", "amend")]
+
+
+@either_way
+def test_a_new_destination_learns_no_deleted_key_outside_its_rules(source, copy, is_own):
+    bucket, arn = narrow_rule(source, is_remote=True)
+    copy.fork()
+    with history(copy, is_own):
+        link = Link.objects.get()
+        for key in ("press/secret", "press/public/gone"):
+            Transfer.objects.create(link=link, action="delete", key=key, version_id=uuid4())
+    with history(copy, not is_own):
+        replicate(bucket, arn, prefix="press/public/")
+        redirect(arn)
+
+    merge(copy)
+
+    assert copy.sql(BACKLOG) == [("press/public/gone", "delete")]
+
+
+@either_way
+def test_a_rule_for_existing_objects_covers_those_of_the_other_history(source, copy, is_own):
+    bucket, arn = narrow_rule(source, is_remote=True)
+    copy.fork()
+    with history(copy, is_own):
+        rules = ReplicationConfiguration([ReplicationRule(destination=arn, existing_objects=True)])
+        control.put_document(control.get(bucket.bucket).id, "replication", rules.dumps())
+    with history(copy, not is_own, bucket) as same:
+        put(source, same, "unmatched")
+
+    assert merge(copy) == ""
+    assert copy.column(BACKFILL) == [[arn]]
+
+
+@pytest.mark.parametrize("is_finished", [False, True])
+def test_a_pass_of_this_database_does_not_cancel_the_journals_backfill(source, copy, is_finished):
+    bucket, arn = narrow_rule(source, is_remote=True)
+    bucket_id = control.get(bucket.bucket).id
+    copy.fork()
+    backlog.resync(bucket_id, [arn])
+    with copy.in_copy():
+        backlog.resync(bucket_id)
+        if is_finished:
+            Resync.objects.all().delete()
+
+    merge(copy)
+
+    assert copy.column(BACKFILL) == [[arn]]
 
 
 def test_the_backlog_of_a_losing_rule_does_not_go_to_the_winners_destination(source, copy):

@@ -1,0 +1,100 @@
+"""Fits the replication backlogs of two histories to the rules and targets that a merge kept."""
+
+from __future__ import annotations
+
+from collections.abc import Iterator
+from uuid import UUID
+
+from objstore_site.recovery import replication_routes
+from objstore_site.recovery.replication_routes import Histories, Route, Routes
+from objstore_site.recovery.staging import Staged
+
+# The selections and transfers that only this database has. An amend creates no replica.
+_ONLY_HERE = """
+(SELECT link_id, version_id, 'select' AS action, '' AS key FROM replication_selection
+  EXCEPT SELECT link_id, version_id, 'select', '' FROM later.replication_selection)
+UNION ALL
+(SELECT link_id, version_id, action, key FROM replication_transfer WHERE action <> 'amend'
+  EXCEPT SELECT link_id, version_id, action, key FROM later.replication_transfer)
+"""
+_ONLY_THERE = """
+SELECT (content ->> 'link_id')::uuid AS link_id, (content ->> 'version_id')::uuid AS version_id,
+       coalesce(content ->> 'action', 'select') AS action, content ->> 'key' AS key
+  FROM merged WHERE tbl IN ('replication_selection', 'replication_transfer') AND op = 'insert'
+   AND content ->> 'action' IS DISTINCT FROM 'amend'
+"""
+_DROP_UNMATCHED = """
+WITH one_sided AS MATERIALIZED ({one_sided}), unmatched AS (
+    SELECT o.*, l.bucket_id FROM one_sided o JOIN replication_link l ON l.id = o.link_id
+      LEFT JOIN version v ON v.id = o.version_id
+     WHERE l.id = ANY (%s::uuid[]) AND CASE WHEN o.action = 'delete'
+           THEN l.id NOT IN (SELECT m.link_id FROM matching_links(l.bucket_id, o.key, NULL) m)
+           ELSE v.id IS NOT NULL
+            AND l.id NOT IN (SELECT w.link_id FROM wanted_links(v, v.tags) w) END
+), selections AS (
+    DELETE FROM replication_selection s USING unmatched u
+     WHERE (s.link_id, s.version_id) = (u.link_id, u.version_id) AND u.action = 'select'
+), transfers AS (
+    DELETE FROM replication_transfer t USING unmatched u
+     WHERE (t.link_id, t.version_id) = (u.link_id, u.version_id)
+       AND u.action IN ('select', t.action)
+)
+SELECT id, name FROM bucket WHERE id IN (SELECT bucket_id FROM unmatched)
+"""
+# The transfers of a replaced link are about to be pruned.
+_WITH_BACKLOG = """
+SELECT b.id, b.name FROM unnest(%s::uuid[], %s::uuid[]) one (former, merged)
+  JOIN replication_link l ON l.id = one.merged JOIN bucket b ON b.id = l.bucket_id
+ WHERE EXISTS (SELECT FROM replication_transfer WHERE link_id = one.former)
+"""
+# A bucket has one request, so a pass of this database may have displaced the journal's.
+_BACKFILL = """
+INSERT INTO replication_resync AS o (bucket_id, token, backfill)
+SELECT bucket_id, gen_random_uuid(), jsonb_agg(destination ORDER BY destination)
+  FROM (SELECT * FROM unnest(%s::uuid[], %s::text[])
+         UNION SELECT bucket_id, jsonb_array_elements_text(backfill) FROM later.replication_resync
+       ) wanted (bucket_id, destination) JOIN replication_link USING (bucket_id, destination)
+ GROUP BY 1
+    ON CONFLICT (bucket_id) DO UPDATE
+   SET token = excluded.token, backfill = o.backfill || excluded.backfill
+ WHERE NOT o.backfill @> excluded.backfill
+"""
+
+
+def settle(stage: Staged, before: Histories) -> dict[UUID, str]:
+    """Call it once the rules are settled. Returns each bucket that loses part of its backlog.
+
+    A change follows its link to the other history's target only if the rules match it.
+    """
+    merged = replication_routes.read(stage)
+    behind: dict[UUID, str] = {}
+    for history, one_sided in ((before.own, _ONLY_HERE), (before.journal, _ONLY_THERE)):
+        replaced, moved = {}, []
+        for former, route in _pairs(history, merged):
+            if former.link != route.link:
+                replaced[former.link] = route.link
+            elif route.target not in (None, former.target):
+                moved.append(route.link)
+        if replaced:
+            behind.update(stage.run(_WITH_BACKLOG, list(replaced), list(replaced.values())))
+        if moved:
+            behind.update(stage.run(_DROP_UNMATCHED.format(one_sided=one_sided), moved))
+    wanted = [one for history in before for one in _backfills(history, merged)]
+    stage.run(_BACKFILL, [bucket for bucket, _ in wanted], [arn for _, arn in wanted])
+    return behind
+
+
+def _pairs(history: Routes, merged: Routes) -> Iterator[tuple[Route, Route]]:
+    """Each route of a history, and the merged one with the same bucket and destination."""
+    for bucket in history.keys() & merged.keys():
+        former, present = history[bucket].routes, merged[bucket].routes
+        yield from ((former[arn], present[arn]) for arn in former.keys() & present.keys())
+
+
+def _backfills(history: Routes, merged: Routes) -> Iterator[tuple[UUID, str]]:
+    """Each bucket and destination whose rule for existing objects this history did not have."""
+    for bucket, found in merged.items():
+        former = history.get(bucket, replication_routes.BucketRoutes())
+        if found.body != former.body and found.configuration:
+            for destination in found.configuration.backfill_since(former.configuration):
+                yield bucket, destination
