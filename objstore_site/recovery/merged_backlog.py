@@ -28,7 +28,8 @@ WITH one_sided AS MATERIALIZED ({one_sided}), unmatched AS (
     SELECT o.*, l.bucket_id FROM one_sided o JOIN replication_link l ON l.id = o.link_id
       LEFT JOIN version v ON v.id = o.version_id
      WHERE l.id = ANY (%s::uuid[]) AND CASE WHEN o.action = 'delete'
-           THEN l.id NOT IN (SELECT m.link_id FROM matching_links(l.bucket_id, o.key, NULL) m)
+           THEN l.id NOT IN (SELECT m.link_id FROM matching_links(l.bucket_id, o.key, '{{}}') m
+                              WHERE (m.rule ->> 'version_deletes')::boolean)
            ELSE v.id IS NOT NULL
             AND l.id NOT IN (SELECT w.link_id FROM wanted_links(v, v.tags) w) END
 ), selections AS (
@@ -41,18 +42,40 @@ WITH one_sided AS MATERIALIZED ({one_sided}), unmatched AS (
 )
 SELECT id, name FROM bucket WHERE id IN (SELECT bucket_id FROM unmatched)
 """
+# A resync would take these for lost transfers, and queue them again whatever the rules say.
+_SETTLE_UNMATCHED = """
+UPDATE version v SET replication = replication_status(v) FROM replication_selection s
+ WHERE s.version_id = v.id AND s.link_id = ANY (%s::uuid[])
+   AND CASE WHEN v.replication IN ('PENDING', 'FAILED')
+            THEN s.link_id NOT IN (SELECT w.link_id FROM wanted_links(v, v.tags) w) END
+   AND NOT EXISTS (SELECT FROM replication_transfer WHERE version_id = v.id AND action <> 'delete')
+"""
 # The transfers of a replaced link are about to be pruned.
 _WITH_BACKLOG = """
 SELECT b.id, b.name FROM unnest(%s::uuid[], %s::uuid[]) one (former, merged)
   JOIN replication_link l ON l.id = one.merged JOIN bucket b ON b.id = l.bucket_id
  WHERE EXISTS (SELECT FROM replication_transfer WHERE link_id = one.former)
 """
+# Of some buckets, those with versions that the other history's backfill cannot have seen.
+_UNSEEN_HERE = """
+SELECT id FROM unnest(%s::uuid[]) one (id)
+ WHERE id IN (SELECT bucket_id FROM later.replication_resync WHERE backfill <> '[]')
+    OR EXISTS (SELECT FROM version v WHERE v.bucket_id = one.id
+                  AND NOT EXISTS (SELECT FROM later.version t WHERE t.id = v.id))
+"""
+_UNSEEN_THERE = """
+SELECT id FROM unnest(%s::uuid[]) one (id) WHERE id::text IN (
+    SELECT content ->> 'bucket_id' FROM merged WHERE tbl = 'version' AND op = 'insert')
+"""
 # A bucket has one request, so a pass of this database may have displaced the journal's.
 _BACKFILL = """
 INSERT INTO replication_resync AS o (bucket_id, token, backfill)
 SELECT bucket_id, gen_random_uuid(), jsonb_agg(destination ORDER BY destination)
   FROM (SELECT * FROM unnest(%s::uuid[], %s::text[])
-         UNION SELECT bucket_id, jsonb_array_elements_text(backfill) FROM later.replication_resync
+         UNION (SELECT bucket_id, jsonb_array_elements_text(backfill) FROM later.replication_resync
+                EXCEPT SELECT (body #>> '{row,bucket_id}')::uuid,
+                              jsonb_array_elements_text(body #> '{row,backfill}')
+                         FROM own_change WHERE body ->> 'table' = 'replication_resync')
        ) wanted (bucket_id, destination) JOIN replication_link USING (bucket_id, destination)
  GROUP BY 1
     ON CONFLICT (bucket_id) DO UPDATE
@@ -79,7 +102,11 @@ def settle(stage: Staged, before: Histories) -> dict[UUID, str]:
             behind.update(stage.run(_WITH_BACKLOG, list(replaced), list(replaced.values())))
         if moved:
             behind.update(stage.run(_DROP_UNMATCHED.format(one_sided=one_sided), moved))
-    wanted = [one for history in before for one in _backfills(history, merged)]
+            stage.run(_SETTLE_UNMATCHED, moved)
+    wanted = [
+        *_backfills(stage, before.own, merged, _UNSEEN_HERE),
+        *_backfills(stage, before.journal, merged, _UNSEEN_THERE),
+    ]
     stage.run(_BACKFILL, [bucket for bucket, _ in wanted], [arn for _, arn in wanted])
     return behind
 
@@ -91,10 +118,17 @@ def _pairs(history: Routes, merged: Routes) -> Iterator[tuple[Route, Route]]:
         yield from ((former[arn], present[arn]) for arn in former.keys() & present.keys())
 
 
-def _backfills(history: Routes, merged: Routes) -> Iterator[tuple[UUID, str]]:
-    """Each bucket and destination whose rule for existing objects this history did not have."""
+def _backfills(
+    stage: Staged, history: Routes, merged: Routes, unseen: str
+) -> Iterator[tuple[UUID, str]]:
+    """Each bucket and destination whose rules were not applied to what this history wrote.
+
+    The pass then sends what is due: existing objects if a rule asks, and the files of tables.
+    """
+    rescoped = {}
     for bucket, found in merged.items():
         former = history.get(bucket, replication_routes.BucketRoutes())
         if found.body != former.body and found.configuration:
-            for destination in found.configuration.backfill_since(former.configuration):
-                yield bucket, destination
+            rescoped[bucket] = found.configuration.rescoped_since(former.configuration)
+    for (bucket,) in stage.run(unseen, list(rescoped)) if rescoped else ():
+        yield from ((bucket, destination) for destination in rescoped[bucket])

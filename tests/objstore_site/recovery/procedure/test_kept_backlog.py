@@ -22,13 +22,11 @@ SELECTED = (
 )
 
 
-def replicate(bucket, *destinations, prefix=None):
+def replicate(bucket, *destinations, **options):
     """Set the rules as a request would. A name stands for a local bucket."""
     bucket_id = control.get(bucket.bucket).id
     arns = [one if ":" in one else f"arn:aws:s3:::{one}" for one in destinations or [DESTINATION]]
-    rules = [
-        ReplicationRule(id=str(n), destination=arn, prefix=prefix) for n, arn in enumerate(arns)
-    ]
+    rules = [ReplicationRule(id=str(n), destination=arn, **options) for n, arn in enumerate(arns)]
     control.put_document(bucket_id, "replication", ReplicationConfiguration(rules=rules).dumps())
     Link.objects.filter(bucket_id=bucket_id).exclude(destination__in=arns).delete()
     remote, _ = Remote.objects.get_or_create(name="west", defaults=REMOTE)

@@ -7,7 +7,6 @@ import pytest
 from django.db.models import F
 
 from buckets import control
-from buckets.configuration.replication import ReplicationConfiguration, ReplicationRule
 from buckets.models import Bucket
 from objstore_features.replication.models import Link, Remote, Resync, Transfer
 from objstore_features.replication.transfers import backlog
@@ -179,8 +178,9 @@ def test_only_what_the_rules_match_follows_them_to_a_new_destination(
 
 
 @either_way
+@pytest.mark.parametrize("has_failed", [False, True])
 def test_what_the_moving_history_has_sent_is_not_queued_for_its_new_destination(
-    source, copy, is_own
+    source, copy, is_own, has_failed
 ):
     bucket, arn = narrow_rule(source, is_remote=True)
     put(source, bucket, "press/secret")
@@ -191,8 +191,12 @@ def test_what_the_moving_history_has_sent_is_not_queued_for_its_new_destination(
         redirect(arn)
     with history(copy, not is_own):
         Transfer.objects.update(attempted_at=F("since"))  # as a worker does after a failover
+        if has_failed:
+            Transfer.objects.update(attempts=backlog.FAILED_AFTER)
+            backlog.set_status([Transfer.objects.get().version_id])
 
     merge(copy)
+    copy.sql("SELECT resync_version(id, '{}') FROM version")
 
     assert (copy.column(SELECTED), copy.sql(BACKLOG)) == (["press/secret"], [])
 
@@ -214,7 +218,8 @@ def test_a_hold_costs_the_moving_history_none_of_its_backlog(source, copy, is_ow
 
 
 @either_way
-def test_a_new_destination_learns_no_deleted_key_outside_its_rules(source, copy, is_own):
+@pytest.mark.parametrize("deletes", [False, True])
+def test_a_new_destination_gets_no_delete_outside_its_rules(source, copy, is_own, deletes):
     bucket, arn = narrow_rule(source, is_remote=True)
     copy.fork()
     with history(copy, is_own):
@@ -222,26 +227,40 @@ def test_a_new_destination_learns_no_deleted_key_outside_its_rules(source, copy,
         for key in ("press/secret", "press/public/gone"):
             Transfer.objects.create(link=link, action="delete", key=key, version_id=uuid4())
     with history(copy, not is_own):
-        replicate(bucket, arn, prefix="press/public/")
+        replicate(bucket, arn, prefix="press/public/", version_deletes=deletes)
         redirect(arn)
 
     merge(copy)
 
-    assert copy.sql(BACKLOG) == [("press/public/gone", "delete")]
+    assert copy.sql(BACKLOG) == ([("press/public/gone", "delete")] if deletes else [])
 
 
 @either_way
-def test_a_rule_for_existing_objects_covers_those_of_the_other_history(source, copy, is_own):
+@pytest.mark.parametrize("writes", [False, True])
+def test_a_backfill_is_repeated_only_for_what_the_other_history_wrote(source, copy, is_own, writes):
     bucket, arn = narrow_rule(source, is_remote=True)
     copy.fork()
-    with history(copy, is_own):
-        rules = ReplicationConfiguration([ReplicationRule(destination=arn, existing_objects=True)])
-        control.put_document(control.get(bucket.bucket).id, "replication", rules.dumps())
+    with history(copy, is_own, bucket) as same:
+        replicate(bucket, existing_objects=True)
+        put(source, same, "matched")
     with history(copy, not is_own, bucket) as same:
-        put(source, same, "unmatched")
+        source.bucket("")
+        if writes:
+            put(source, same, "unmatched")
 
     assert merge(copy) == ""
-    assert copy.column(BACKFILL) == [[arn]]
+    assert copy.column(BACKFILL) == ([[arn]] if writes else [])
+
+
+def test_an_older_journal_restarts_no_finished_backfill(source, copy):
+    bucket, arn = narrow_rule(source, is_remote=True)
+    backlog.resync(control.get(bucket.bucket).id, [arn])
+    copy.fork()
+    source.bucket("")
+    with copy.in_copy():
+        Resync.objects.all().delete()
+
+    assert (merge(copy), copy.column(BACKFILL)) == ("", [])
 
 
 @pytest.mark.parametrize("is_finished", [False, True])
