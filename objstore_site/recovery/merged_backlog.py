@@ -42,6 +42,10 @@ WITH one_sided AS MATERIALIZED ({one_sided}), unmatched AS (
 )
 SELECT id, name FROM bucket WHERE id IN (SELECT bucket_id FROM unmatched)
 """
+_DROP_WITHOUT_LINK = """
+DELETE FROM replication_transfer t
+ WHERE NOT EXISTS (SELECT FROM replication_link l WHERE l.id = t.link_id)
+"""
 # A resync would take these for lost transfers, and queue them again whatever the rules say.
 _SETTLE_UNMATCHED = """
 UPDATE version v SET replication = replication_status(v) FROM replication_selection s
@@ -56,26 +60,31 @@ SELECT b.id, b.name FROM unnest(%s::uuid[], %s::uuid[]) one (former, merged)
   JOIN replication_link l ON l.id = one.merged JOIN bucket b ON b.id = l.bucket_id
  WHERE EXISTS (SELECT FROM replication_transfer WHERE link_id = one.former)
 """
-# Of some buckets, those with versions that the other history's backfill cannot have seen.
+# Of some buckets and destinations, those for which the other history's backfill was not enough.
 _UNSEEN_HERE = """
-SELECT id FROM unnest(%s::uuid[]) one (id)
- WHERE id IN (SELECT bucket_id FROM later.replication_resync WHERE backfill <> '[]')
+SELECT * FROM unnest(%s::uuid[], %s::text[]) one (id, destination)
+ WHERE EXISTS (SELECT FROM later.replication_resync
+                WHERE bucket_id = one.id AND backfill ? destination)
     OR EXISTS (SELECT FROM version v WHERE v.bucket_id = one.id
                   AND NOT EXISTS (SELECT FROM later.version t WHERE t.id = v.id))
 """
-_UNSEEN_THERE = """
-SELECT id FROM unnest(%s::uuid[]) one (id) WHERE id::text IN (
-    SELECT content ->> 'bucket_id' FROM merged WHERE tbl = 'version' AND op = 'insert')
+_GAINED_VERSIONS = """
+SELECT DISTINCT content ->> 'bucket_id' FROM merged WHERE tbl = 'version' AND op = 'insert'
+"""
+_UNSEEN_THERE = f"""
+SELECT * FROM unnest(%s::uuid[], %s::text[]) one (id, destination)
+ WHERE id::text IN ({_GAINED_VERSIONS})
 """
 # A bucket has one request, so a pass of this database may have displaced the journal's.
-_BACKFILL = """
+_BACKFILL = f"""
 INSERT INTO replication_resync AS o (bucket_id, token, backfill)
 SELECT bucket_id, gen_random_uuid(), jsonb_agg(destination ORDER BY destination)
   FROM (SELECT * FROM unnest(%s::uuid[], %s::text[])
          UNION (SELECT bucket_id, jsonb_array_elements_text(backfill) FROM later.replication_resync
-                EXCEPT SELECT (body #>> '{row,bucket_id}')::uuid,
-                              jsonb_array_elements_text(body #> '{row,backfill}')
-                         FROM own_change WHERE body ->> 'table' = 'replication_resync')
+                EXCEPT SELECT (body -> 'row' ->> 'bucket_id')::uuid,
+                              jsonb_array_elements_text(body -> 'row' -> 'backfill')
+                         FROM own_change WHERE body ->> 'table' = 'replication_resync'
+                          AND body -> 'row' ->> 'bucket_id' NOT IN ({_GAINED_VERSIONS}))
        ) wanted (bucket_id, destination) JOIN replication_link USING (bucket_id, destination)
  GROUP BY 1
     ON CONFLICT (bucket_id) DO UPDATE
@@ -91,6 +100,7 @@ def settle(stage: Staged, before: Histories) -> dict[UUID, str]:
     """
     merged = replication_routes.read(stage)
     behind: dict[UUID, str] = {}
+    all_moved: list[UUID] = []
     for history, one_sided in ((before.own, _ONLY_HERE), (before.journal, _ONLY_THERE)):
         replaced, moved = {}, []
         for former, route in _pairs(history, merged):
@@ -102,12 +112,15 @@ def settle(stage: Staged, before: Histories) -> dict[UUID, str]:
             behind.update(stage.run(_WITH_BACKLOG, list(replaced), list(replaced.values())))
         if moved:
             behind.update(stage.run(_DROP_UNMATCHED.format(one_sided=one_sided), moved))
-            stage.run(_SETTLE_UNMATCHED, moved)
+            all_moved += moved
+    if all_moved:
+        stage.run(_DROP_WITHOUT_LINK)
+        stage.run(_SETTLE_UNMATCHED, all_moved)
     wanted = [
         *_backfills(stage, before.own, merged, _UNSEEN_HERE),
         *_backfills(stage, before.journal, merged, _UNSEEN_THERE),
     ]
-    stage.run(_BACKFILL, [bucket for bucket, _ in wanted], [arn for _, arn in wanted])
+    stage.run(_BACKFILL, *_columns(wanted))
     return behind
 
 
@@ -120,15 +133,19 @@ def _pairs(history: Routes, merged: Routes) -> Iterator[tuple[Route, Route]]:
 
 def _backfills(
     stage: Staged, history: Routes, merged: Routes, unseen: str
-) -> Iterator[tuple[UUID, str]]:
+) -> list[tuple[UUID, str]]:
     """Each bucket and destination whose rules were not applied to what this history wrote.
 
     The pass then sends what is due: existing objects if a rule asks, and the files of tables.
     """
-    rescoped = {}
+    rescoped = []
     for bucket, found in merged.items():
         former = history.get(bucket, replication_routes.BucketRoutes())
         if found.body != former.body and found.configuration:
-            rescoped[bucket] = found.configuration.rescoped_since(former.configuration)
-    for (bucket,) in stage.run(unseen, list(rescoped)) if rescoped else ():
-        yield from ((bucket, destination) for destination in rescoped[bucket])
+            destinations = found.configuration.rescoped_since(former.configuration)
+            rescoped += [(bucket, destination) for destination in destinations]
+    return stage.run(unseen, *_columns(rescoped)) if rescoped else []
+
+
+def _columns(pairs: list[tuple[UUID, str]]) -> tuple[list[UUID], list[str]]:
+    return [bucket for bucket, _ in pairs], [destination for _, destination in pairs]

@@ -8,6 +8,7 @@ from django.db.models import F
 
 from buckets import control
 from buckets.models import Bucket
+from objstore_core.django_helpers import statements
 from objstore_features.replication.models import Link, Remote, Resync, Transfer
 from objstore_features.replication.transfers import backlog
 from objstore_site.recovery import procedure
@@ -250,6 +251,51 @@ def test_a_backfill_is_repeated_only_for_what_the_other_history_wrote(source, co
 
     assert merge(copy) == ""
     assert copy.column(BACKFILL) == ([[arn]] if writes else [])
+
+
+def test_rolling_forward_requests_only_the_backfill_that_is_pending(source, copy):
+    second = f"arn:aws:s3:::{source.bucket('Enabled').bucket}"
+    bucket = source.bucket("Enabled")
+    copy.fork()
+    replicate(bucket, DESTINATION, second, existing_objects=True)
+    backlog.resync(control.get(bucket.bucket).id, [second])
+
+    assert (merge(copy), copy.column(BACKFILL)) == ("", [[second]])
+
+
+def test_a_finished_backfill_does_not_cancel_one_that_has_more_to_send(source, copy):
+    bucket, arn = narrow_rule(source, is_remote=True)
+    copy.fork()
+    put(source, bucket, "unmatched")
+    for is_own in (False, True):
+        with history(copy, is_own):
+            replicate(bucket, existing_objects=True)
+            backlog.resync(control.get(bucket.bucket).id, [arn])
+            if is_own:
+                Resync.objects.all().delete()
+
+    merge(copy)
+
+    assert copy.column(BACKFILL) == [[arn]]
+
+
+def test_a_failure_on_a_removed_link_queues_nothing_for_a_moved_one(source, copy):
+    second = f"arn:aws:s3:::{source.bucket('Enabled').bucket}"
+    replicate(bucket := source.bucket("Enabled"), DESTINATION, second)
+    put(source, bucket, "secret")
+    copy.fork()
+    replicate(bucket, prefix="press/")
+    deliver("secret")
+    statements.rows("SELECT resync_version(id, '{}') FROM version")
+    redirect(DESTINATION)
+    with copy.in_copy():
+        Transfer.objects.update(attempted_at=F("since"), attempts=backlog.FAILED_AFTER)
+        backlog.set_status([Transfer.objects.first().version_id])
+
+    merge(copy)
+    copy.sql("SELECT resync_version(id, '{}') FROM version")
+
+    assert (destinations(copy), copy.sql(BACKLOG)) == ([DESTINATION], [])
 
 
 def test_an_older_journal_restarts_no_finished_backfill(source, copy):
