@@ -88,8 +88,9 @@ SELECT bucket_id, gen_random_uuid(), jsonb_agg(destination ORDER BY destination)
        ) wanted (bucket_id, destination) JOIN replication_link USING (bucket_id, destination)
  GROUP BY 1
     ON CONFLICT (bucket_id) DO UPDATE
-   SET token = excluded.token, backfill = o.backfill || excluded.backfill
- WHERE NOT o.backfill @> excluded.backfill
+   SET token = excluded.token,  -- restarts a pass that is already past the merged keys
+       backfill = CASE WHEN o.backfill @> excluded.backfill THEN o.backfill
+                       ELSE o.backfill || excluded.backfill END
 """
 
 

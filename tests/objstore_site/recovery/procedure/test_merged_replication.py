@@ -263,7 +263,8 @@ def test_rolling_forward_requests_only_the_backfill_that_is_pending(source, copy
     assert (merge(copy), copy.column(BACKFILL)) == ("", [[second]])
 
 
-def test_a_finished_backfill_does_not_cancel_one_that_has_more_to_send(source, copy):
+@pytest.mark.parametrize("is_finished", [False, True])
+def test_an_own_backfill_starts_again_for_the_journals_versions(source, copy, is_finished):
     bucket, arn = narrow_rule(source, is_remote=True)
     copy.fork()
     put(source, bucket, "unmatched")
@@ -271,12 +272,14 @@ def test_a_finished_backfill_does_not_cancel_one_that_has_more_to_send(source, c
         with history(copy, is_own):
             replicate(bucket, existing_objects=True)
             backlog.resync(control.get(bucket.bucket).id, [arn])
-            if is_own:
+            token = Resync.objects.get().token
+            if is_own and is_finished:
                 Resync.objects.all().delete()
 
     merge(copy)
 
     assert copy.column(BACKFILL) == [[arn]]
+    assert copy.column("SELECT token FROM replication_resync") != [token]
 
 
 def test_a_failure_on_a_removed_link_queues_nothing_for_a_moved_one(source, copy):
