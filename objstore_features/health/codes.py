@@ -95,7 +95,7 @@ KINDS = {
     "backup-failed": Kind("Database backups fail or are late.", "backup create", _BACKUPS, causes=(*_DATABASE, "no-drives", "store-full")),
     "backup-unavailable": Kind("The server allows no backups, or no archiving of WAL.", "backup list", _BACKUPS, is_choice=True),
     "backup-degraded": Kind("Backup files lack their second copy.", "drive list", _BACKUPS, causes=_ANY, is_choice=True),
-    "replication-stalled": Kind("A destination fails, or is 15 minutes behind.", "replication status", ("See the errors", "/admin/replication/link/")),
+    "replication-stalled": Kind("A destination fails, gets nothing, or is 15 minutes behind.", "replication status", ("See the errors", "/admin/replication/link/")),
     "tier-damaged": Kind("A remote tier has damaged or missing data.", "tier problems", ("See which", "/api/v1/tier-problems")),
     "minio-unconverted": Kind("Objects are served from MinIO's files, which are not repaired.", "volume convert", _MINIO, is_choice=True),
     "minio-converting": Kind("The conversion of MinIO's volume has not finished.", "volume status", _MINIO),
