@@ -213,14 +213,20 @@ def test_a_standby_is_incomplete_while_a_later_replica_blocks_a_version(east, we
 
 def test_lag_counts_a_write_that_an_open_transaction_keeps_out_of_the_queue(east, west):
     bucket = protected(west, east)
+    # The bucket's first settings may still be in the change feed, and would count as lag too.
+    west.wait(lambda: mirror_of(west, bucket)["lag_s"] == 0, "the settings")
+
+    def lags_with_an_empty_queue():
+        mirror = mirror_of(west, bucket)
+        return mirror["lag_s"] > 1 and mirror["pending_items"] == 0
+
     with psycopg.connect(west.store.database_url) as holding_up:
         holding_up.execute("SELECT pg_current_xact_id()")
         put(west, bucket, "k")
-        west.wait(lambda: mirror_of(west, bucket)["lag_s"] > 1, "the lag")
-        assert mirror_of(west, bucket)["pending_items"] == 0
+        west.wait(lags_with_an_empty_queue, "the lag")
         assert fail_over(west, east, bucket, dry_run=True)["max_lag_s"] > 0
     wait_for_standby(bucket, west, east)
-    assert mirror_of(west, bucket)["lag_s"] == 0
+    west.wait(lambda: mirror_of(west, bucket)["lag_s"] == 0, "the end of the lag")
     assert west.role(bucket) == ""
 
 
