@@ -8,6 +8,7 @@ from uuid import UUID
 
 from buckets.configuration.replication import ReplicationConfiguration
 from objstore_site.recovery import merged_backlog, replication_routes
+from objstore_site.recovery.edited_rules import EditedRules
 from objstore_site.recovery.replication_routes import Histories
 from objstore_site.recovery.staging import Conflict, Staged
 
@@ -31,10 +32,15 @@ SELECT d.id, b.id::text, b.name, d.body, array_agg(DISTINCT l.destination)
  GROUP BY 1, 2, 3, 4 ORDER BY 3
 """
 # As after an edit of the rules, a pass clears the status of what is no longer to be sent.
+# A copy in a cell, or a home whose rules are dormant, keeps it for when the rules apply again.
 _RESYNC = """
 INSERT INTO replication_resync (bucket_id, token, backfill)
 SELECT id, gen_random_uuid(), '[]' FROM bucket
- WHERE id IN (SELECT bucket_id FROM removed_link) OR id = ANY (%s::uuid[]) ON CONFLICT DO NOTHING
+ WHERE id IN (SELECT bucket_id FROM removed_link) OR id = ANY (%s::uuid[])
+    OR id = ANY (%s::uuid[]) AND id NOT IN (
+       SELECT bucket_id FROM bucket_document WHERE kind = 'cell_role'
+       UNION SELECT bucket_id FROM namespace_holding WHERE dormant ? 'replication')
+    ON CONFLICT (bucket_id) DO UPDATE SET token = excluded.token  -- restarts a half-done pass
 """
 # A restore's report would otherwise say that these rules stay.
 _FORGET = """
@@ -91,6 +97,8 @@ def keep(stage: Staged, added_buckets: str, before: Histories) -> list[str]:
     for table in ("replication_link", "replication_resync"):
         stage.take(table, is_added)
     stage.run_file("replication_misdirected.sql")
+    edited = EditedRules(stage, before)
+    _remove_links(stage, edited.misdirected())
     _remove_links(
         stage, replication_routes.contested(stage, winner=before.journal, loser=before.own)
     )
@@ -100,7 +108,8 @@ def keep(stage: Staged, added_buckets: str, before: Histories) -> list[str]:
         "t.identity IN (SELECT identity FROM kept_version WHERE is_new)"
         " AND t.link_id IN (TABLE usable_link)",
     )
-    stage.run(_RESYNC, [])
+    stage.run(_RESYNC, [], list(replication_routes.lost_links(stage, before)))
+    edited.request_backfills()
     reason = "one of the two was deleted or replaced, or another tenant replicates there"
     remarks = [one.text for one in _remove_rules(stage, reason)]
     stage.run(_FORGET)
@@ -122,7 +131,7 @@ def after_merge(stage: Staged, before: Histories) -> list[str]:
     to_review = {bucket_id for (bucket_id,) in stage.run(_TO_REVIEW)} if removed else set()
     stage.conflicts += [one for one in removed if one.owner in to_review]
     behind = merged_backlog.settle(stage, before)
-    stage.run(_RESYNC, list(behind))
+    stage.run(_RESYNC, list(behind), list(replication_routes.lost_links(stage, before)))
     return [one.text for one in removed] + [
         f"Some of what one history wrote to {name} may not be replicated. {_advice(name)}"
         for name in sorted(behind.values())

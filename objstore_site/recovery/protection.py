@@ -71,6 +71,13 @@ SELECT document.* FROM event e JOIN deleted_bucket b USING (xid),
  WHERE e.payload #>> '{body,table}' = 'bucket_document'
    AND e.payload #>> '{body,operation}' = 'delete' AND document.bucket_id = b.id
 """
+_EDITED_RULES = """
+CREATE TEMP TABLE edited_rules ON COMMIT DROP AS
+SELECT (content ->> 'bucket_id')::uuid FROM merged WHERE tbl = 'replication_link' AND op = 'delete'
+UNION
+SELECT bucket_id FROM bucket_document o JOIN later.bucket_document t USING (bucket_id, kind)
+ WHERE kind = 'replication' AND o.body <> t.body
+"""
 _IS_KNOWN = "t.bucket_id IN (SELECT id FROM later.bucket UNION SELECT id FROM deleted_bucket)"
 _GRANTS = """
 SELECT t.id, b.name, t.kind, t.body FROM bucket_document t JOIN bucket b ON b.id = t.bucket_id
@@ -83,6 +90,8 @@ SELECT tbl, op, key ->> 0, content, b.name, count(*) OVER ()
     SELECT id::text FROM shared_version UNION SELECT id::text FROM shared_bucket
     UNION SELECT id::text FROM converted)
    AND (content ->> 'bucket_id' IN (SELECT id::text FROM shared_bucket)) IS NOT TRUE
+   AND NOT (tbl = 'bucket_document' AND op = 'delete' AND EXISTS (  -- it was set again
+    SELECT FROM bucket_document d WHERE d.bucket_id = b.id AND d.kind = content ->> 'kind'))
  ORDER BY tbl, key LIMIT %s
 """
 _STATES = {"insert": "stays", "update": "stays as it is now", "delete": "stays deleted"}
@@ -222,15 +231,16 @@ def _keep_access(stage: Staged) -> list[str]:
 
 
 def _keep_recipients_removed(stage: Staged) -> None:
-    """A remote, replication rule or event target that was removed gets no data again."""
+    """A remote, replication rule or event target that was removed gets no data again.
+
+    A bucket that had rules keeps its present ones, since an edit may have removed or narrowed one.
+    """
     for table in ("remote", "event_target"):
         stage.drop(table)
         stage.take(table, "t.tenant_id IS NULL OR t.tenant_id IN (SELECT id FROM tenant)")
     stage.drop("replication_link")
-    is_affected = (
-        "t.bucket_id IN (SELECT (content ->> 'bucket_id')::uuid FROM merged"
-        " WHERE tbl = 'replication_link' AND op = 'delete')"
-    )
+    stage.run(_EDITED_RULES)
+    is_affected = "t.bucket_id IN (TABLE edited_rules)"
     _follow_documents(stage, f"t.kind = 'replication' AND {is_affected}")
     stage.take("replication_link", is_affected)
 

@@ -55,13 +55,18 @@ class BucketRoutes:
     def configuration(self) -> ReplicationConfiguration | None:
         return None if self.body is None else ReplicationConfiguration.loads(self.body)
 
-    def setting(self, destination: str) -> tuple[object, ...]:
-        """All that decides what is sent to this destination, and where it arrives."""
-        route, found = self.routes.get(destination), self.configuration
+    def selection(self, destination: str) -> tuple[object, ...]:
+        """All that decides what is sent to this destination."""
+        found = self.configuration
         rules = (
             [_effect(one) for one in found.rules if one.destination == destination] if found else []
         )
-        return rules, found.run_as if found and rules else None, route and (route.target,)
+        return rules, found.run_as if found and rules else None
+
+    def setting(self, destination: str) -> tuple[object, ...]:
+        """The same, and where it arrives."""
+        route = self.routes.get(destination)
+        return *self.selection(destination), route and (route.target,)
 
 
 Routes = dict[UUID, BucketRoutes]
@@ -115,6 +120,17 @@ def contested(stage: Staged, *, winner: Routes, loser: Routes) -> Iterator[tuple
                 continue
             if not (_has(loser, *one) and _has(loser, *other)):
                 yield one[:2]
+
+
+def lost_links(stage: Staged, before: Histories) -> set[UUID]:
+    """The buckets that lack a link which either history had."""
+    kept = {route.link for found in read(stage).values() for route in found.routes.values()}
+    return {
+        bucket
+        for history in before
+        for bucket, found in history.items()
+        if any(route.link not in kept for route in found.routes.values())
+    }
 
 
 def read(stage: Staged, schema: str = "") -> Routes:
