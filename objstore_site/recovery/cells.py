@@ -53,6 +53,17 @@ SELECT last + row_number() OVER (), id, 'cell_role', 'orphaned', 0 FROM bucket,
  WHERE id NOT IN (SELECT id FROM namespace_bucket) AND id NOT IN (SELECT id FROM later.bucket)
     ON CONFLICT (bucket_id, kind) DO UPDATE SET body = excluded.body
 """
+# A setting that was dormant at the target goes back to that, like the active ones of its bucket.
+_DORMANT_AT_TARGET = """
+CREATE TEMP TABLE dormant_at_target ON COMMIT DROP AS
+SELECT bucket_id, CASE WHEN bucket_id IN (TABLE edited_rules) THEN dormant - 'replication'
+                       ELSE dormant END AS dormant
+  FROM namespace_holding WHERE dormant <> '{}' AND bucket_id NOT IN (TABLE shared_bucket)
+"""
+_KEEP_DORMANT = """
+UPDATE namespace_holding h SET dormant = o.dormant || h.dormant FROM dormant_at_target o
+ WHERE o.bucket_id = h.bucket_id
+"""
 _LOST = """
 SELECT e.name FROM namespace_bucket e JOIN namespace n ON n.cell = e.cell
  WHERE e.state = 'active' AND e.id NOT IN (SELECT id FROM bucket) ORDER BY e.name
@@ -79,9 +90,11 @@ def keep_buckets(stage: Staged) -> list[str]:
 
 def keep_the_rest(stage: Staged) -> list[str]:
     """Returns what the operator should know."""
+    stage.run(_DORMANT_AT_TARGET)
     for table, where in (dict.fromkeys(_NAMESPACE, "true") | OF_BUCKETS).items():
         stage.drop(table, where)
         stage.take(table, where)
+    stage.run(_KEEP_DORMANT)
     stage.take("missed_delete", _IS_SHARED)
     stage.run(_CLOSE_DELETED)
     resolve = "`objstore namespace resolve`"

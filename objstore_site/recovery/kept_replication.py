@@ -37,8 +37,10 @@ _RESYNC = """
 INSERT INTO replication_resync (bucket_id, token, backfill)
 SELECT id, gen_random_uuid(), '[]' FROM bucket
  WHERE id IN (SELECT bucket_id FROM removed_link) OR id = ANY (%s::uuid[])
-    OR id = ANY (%s::uuid[]) AND id NOT IN (
-       SELECT bucket_id FROM bucket_document WHERE kind = 'cell_role'
+    OR id IN (SELECT bucket_id FROM later.replication_resync
+              EXCEPT SELECT bucket_id FROM replication_link UNION SELECT unnest(%s::uuid[]))
+   AND id NOT IN (
+       SELECT bucket_id FROM bucket_document WHERE kind = 'cell_role' AND body <> 'fenced'
        UNION SELECT bucket_id FROM namespace_holding WHERE dormant ? 'replication')
     ON CONFLICT (bucket_id) DO UPDATE SET token = excluded.token  -- restarts a half-done pass
 """
@@ -48,7 +50,9 @@ DELETE FROM merged WHERE tbl = 'replication_link'
    AND key ->> 0 IN (SELECT id::text FROM removed_link);
 DELETE FROM merged WHERE tbl = 'bucket_document' AND op <> 'delete'
    AND content ->> 'kind' = 'replication'
-   AND content ->> 'bucket_id' IN (SELECT bucket_id::text FROM removed_link)
+   AND content ->> 'bucket_id' IN (
+       SELECT bucket_id::text FROM removed_link
+       EXCEPT SELECT bucket_id::text FROM bucket_document WHERE kind = 'replication')
 """
 # A later merge must not bring these links back. It then removes their rules again.
 _REMEMBER = """
@@ -83,6 +87,7 @@ def prepare_restore(stage: Staged) -> Histories:
     stage.run(
         "CREATE TEMP TABLE remote_at_target ON COMMIT DROP AS SELECT id, endpoint FROM remote"
     )
+    stage.run("CREATE TEMP TABLE edited_rules (bucket_id uuid) ON COMMIT DROP")
     return prepare(stage)
 
 
@@ -105,17 +110,17 @@ def keep(stage: Staged, added_buckets: str, before: Histories) -> list[str]:
     stage.run_file("replication_protect.sql")
     stage.take(
         "replication_plain_replica",
-        "t.identity IN (SELECT identity FROM kept_version WHERE is_new)"
-        " AND t.link_id IN (TABLE usable_link)",
+        "t.identity IN (SELECT identity FROM kept_version WHERE is_new"
+        " UNION SELECT identity FROM later_selection) AND t.link_id IN (TABLE usable_link)",
     )
     stage.run(_RESYNC, [], list(replication_routes.lost_links(stage, before)))
-    edited.request_backfills()
+    unsent = {*edited.cancel_backfills(), *(name for (name,) in stage.run(_NOT_SENT))}
     reason = "one of the two was deleted or replaced, or another tenant replicates there"
     remarks = [one.text for one in _remove_rules(stage, reason)]
     stage.run(_FORGET)
     for name, endpoint in stage.run(_MOVED_BACK):
         remarks.append(f"The remote {name} leads to its former server again, {endpoint}.")
-    for (name,) in stage.run(_NOT_SENT):
+    for name in sorted(unsent):
         remarks.append(f"Some of what stays in {name} has not been replicated. {_advice(name)}")
     return remarks
 

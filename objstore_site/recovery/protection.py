@@ -72,11 +72,13 @@ SELECT document.* FROM event e JOIN deleted_bucket b USING (xid),
    AND e.payload #>> '{body,operation}' = 'delete' AND document.bucket_id = b.id
 """
 _EDITED_RULES = """
-CREATE TEMP TABLE edited_rules ON COMMIT DROP AS
+INSERT INTO edited_rules
 SELECT (content ->> 'bucket_id')::uuid FROM merged WHERE tbl = 'replication_link' AND op = 'delete'
 UNION
 SELECT bucket_id FROM bucket_document o JOIN later.bucket_document t USING (bucket_id, kind)
  WHERE kind = 'replication' AND o.body <> t.body
+UNION
+SELECT bucket_id FROM namespace_holding WHERE dormant ? 'replication'
 """
 _IS_KNOWN = "t.bucket_id IN (SELECT id FROM later.bucket UNION SELECT id FROM deleted_bucket)"
 _GRANTS = """
@@ -242,7 +244,9 @@ def _keep_recipients_removed(stage: Staged) -> None:
     stage.run(_EDITED_RULES)
     is_affected = "t.bucket_id IN (TABLE edited_rules)"
     _follow_documents(stage, f"t.kind = 'replication' AND {is_affected}")
-    stage.take("replication_link", is_affected)
+    stage.take(
+        "replication_link", f"{is_affected} AND t.id NOT IN (SELECT id FROM replication_link)"
+    )
 
 
 def _follow_documents(stage: Staged, where: str) -> None:

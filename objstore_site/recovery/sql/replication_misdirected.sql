@@ -20,9 +20,10 @@ SELECT l.id, l.bucket_id, l.destination
        THEN holder.id IS NOT NULL AND l.id IN (TABLE unusable_link)
         AND (holder.name IN (SELECT name FROM later.bucket) OR l.bucket_id::text IN (
                  SELECT content ->> 'bucket_id' FROM merged WHERE tbl = 'bucket_document' AND content ->> 'kind' = 'replication'))
-       -- A link from after the target must lead where it did.
+       -- A link from after the target must lead where it did, and a local destination must keep its versioning.
        WHEN l.id::text IN (SELECT key ->> 0 FROM merged WHERE tbl = 'replication_link' AND op = 'insert')
        THEN l.id IN (TABLE unusable_link)
+         OR holder.versioning <> 'Enabled' AND holder.id IN (SELECT id FROM later.bucket WHERE versioning = 'Enabled')
        -- An older one goes if the name of its destination has changed hands since.
        WHEN l.remote_id IS NULL
        THEN holder.id::text IN (SELECT key ->> 0 FROM merged WHERE tbl = 'bucket' AND op = 'insert')

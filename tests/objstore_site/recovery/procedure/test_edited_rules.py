@@ -8,7 +8,8 @@ from buckets import control
 from buckets.configuration.replication import ReplicationConfiguration, ReplicationRule
 from buckets.models import Bucket
 from objstore_core.django_helpers import statements
-from objstore_features.replication.models import Resync
+from objstore_features.namespace.models import Holding, Namespace
+from objstore_features.replication.models import Link, Resync
 from objstore_features.replication.transfers import backlog, resync
 from tests.objstore_site.recovery.procedure.test_kept_backlog import (
     BACKLOG,
@@ -113,21 +114,106 @@ def test_an_edit_for_one_destination_lets_another_follow_its_remote(source, copy
     assert destinations(copy) == [local, DESTINATION]
 
 
-def test_the_backfill_of_a_kept_rule_runs_again_and_knows_its_replicas(source, copy):
-    bucket, arn = narrow_rule(source, is_remote=True)
-    for key in ("sent", "unsent"):
-        put(source, bucket, key)
-    copy.fork()
+def backfill(bucket, *, is_finished=True):
+    """Replicate all of the bucket, as a request would."""
     replicate(bucket, existing_objects=True)
-    backlog.resync(bucket_id := control.get(bucket.bucket).id, [arn])
-    list(replication_resync(str(bucket_id), None, None))
+    backlog.resync(bucket_id := control.get(bucket.bucket).id, [DESTINATION])
+    if is_finished:
+        list(replication_resync(str(bucket_id), None, None))
+
+
+@pytest.mark.parametrize("earlier", ["narrower", "narrower with a backfill", "deleted"])
+def test_a_kept_rule_sends_what_it_selected_and_no_version_that_returns(source, copy, earlier):
+    replicate(bucket := source.bucket("Enabled"), existing_objects=True, **PRESS)
+    for key in ("secret", "sent", "unsent"):
+        put(source, bucket, key)
+    if earlier == "narrower with a backfill":
+        backlog.resync(control.get(bucket.bucket).id, [DESTINATION])
+    copy.fork()
+    statements.changed("DELETE FROM version WHERE key = 'secret'")
+    if earlier == "deleted":
+        stop(bucket)
+    backfill(bucket)
     deliver("sent")
+
+    said = " ".join(copy.restore().kept)
+    run_passes(copy)
+
+    assert copy.sql(BACKLOG) == [("unsent", "put")]
+    assert copy.column(STATUSES) == [None, "COMPLETED", "PENDING"]
+    assert copy.column("SELECT remote_id FROM replication_plain_replica") == ["sent"]
+    assert "has not been replicated" not in said
+
+
+def test_the_backlog_of_rules_that_were_set_again_stays(source, copy):
+    backfill(bucket := source.bucket("Enabled"))
+    put(source, bucket, "waiting")
+    copy.fork()
+    stop(bucket)
+    backfill(bucket)
 
     copy.restore()
     run_passes(copy)
 
-    assert copy.sql(BACKLOG) == [("sent", "put"), ("unsent", "put")]
-    assert copy.column("SELECT remote_id FROM replication_plain_replica") == ["sent"]
+    assert (copy.sql(BACKLOG), copy.column(STATUSES)) == ([("waiting", "put")], ["PENDING"])
+
+
+def test_the_restore_names_a_bucket_whose_later_backfill_was_unfinished(source, copy):
+    bucket, _ = narrow_rule(source, is_remote=True)
+    put(source, bucket, "old")
+    copy.fork()
+    backfill(bucket, is_finished=False)
+
+    said = " ".join(copy.restore().kept)
+    run_passes(copy)
+
+    assert copy.sql(BACKLOG) == []
+    assert f"replication verify {bucket.bucket} --repair --all" in said
+
+
+@pytest.mark.parametrize("is_widened", [False, True])
+def test_an_untracked_link_stays_so_unless_it_would_backfill_more(source, copy, is_widened):
+    bucket, _ = narrow_rule(source, is_remote=True)
+    Link.objects.update(is_tracked=False)
+    copy.fork()
+    Link.objects.update(is_tracked=True)
+    replicate(bucket, existing_objects=is_widened)
+
+    copy.restore()
+
+    assert copy.column("SELECT is_tracked FROM replication_link") == ([] if is_widened else [False])
+
+
+def test_a_later_rule_goes_with_the_versioning_of_its_destination(source, copy):
+    name = source.bucket("").bucket
+    replicate(bucket := source.bucket("Enabled"))
+    copy.fork()
+    control.set_versioning(control.get(name).id, "Enabled")
+    replicate(bucket, DESTINATION, name, **PRESS)
+
+    said = " ".join(copy.restore().kept)
+
+    assert destinations(copy) == [DESTINATION]
+    assert f"loses its replication rules for arn:aws:s3:::{name}" in said
+    assert f"The replication of the bucket {bucket.bucket} stays as it is now." in said
+
+
+@pytest.mark.parametrize("restores_access", [False, True])
+def test_settings_that_were_dormant_at_the_target_are_not_lost(source, copy, restores_access):
+    bucket = source.bucket("Enabled")
+    rules = ReplicationConfiguration([ReplicationRule(destination=DESTINATION)]).dumps()
+    dormant = {"replication": rules, "lifecycle": "rules"}
+    Namespace.objects.create(cell="east")
+    Holding.objects.create(bucket_id=control.get(bucket.bucket).id, epoch=1, dormant=dormant)
+    copy.fork()
+    Holding.objects.update(dormant={})
+    replicate(bucket)
+
+    copy.restore(restores_access=restores_access)
+
+    kinds = copy.column("SELECT jsonb_object_keys(dormant) FROM namespace_holding ORDER BY 1")
+    assert kinds == ["lifecycle"] + ["replication"] * restores_access
+    assert destinations(copy) == ([] if restores_access else [DESTINATION])
 
 
 def test_a_restore_leaves_nothing_pending_for_deleted_rules(source, copy):
@@ -150,6 +236,38 @@ def test_a_merge_leaves_nothing_pending_for_deleted_rules(source, copy, is_own):
         put(source, same, "waiting")
     with history(copy, not is_own):
         stop_and_settle(bucket)
+
+    merge(copy)
+    run_passes(copy)
+
+    assert copy.column(STATUSES) == [None]
+
+
+def test_a_merge_leaves_nothing_pending_at_a_fenced_home(source, copy):
+    replicate(bucket := source.bucket("Enabled"))
+    copy.fork()
+    with copy.in_copy(bucket) as same:
+        put(source, same, "waiting")
+        control.put_document(control.get(bucket.bucket).id, "cell_role", "fenced")
+    stop_and_settle(bucket)
+
+    merge(copy)
+    run_passes(copy)
+
+    assert copy.column(STATUSES) == [None]
+
+
+def test_a_merge_repeats_the_pass_if_both_histories_deleted_the_rules(source, copy):
+    replicate(bucket := source.bucket("Enabled"))
+    bucket_id = control.get(bucket.bucket).id
+    copy.fork()
+    with copy.in_copy():
+        stop(bucket)
+        backlog.resync(bucket_id)
+    run_passes(copy)
+    put(source, bucket, "waiting")
+    stop(bucket)
+    backlog.resync(bucket_id)
 
     merge(copy)
     run_passes(copy)
