@@ -56,13 +56,17 @@ SELECT last + row_number() OVER (), id, 'cell_role', 'orphaned', 0 FROM bucket,
 # A setting that was dormant at the target goes back to that, like the active ones of its bucket.
 _DORMANT_AT_TARGET = """
 CREATE TEMP TABLE dormant_at_target ON COMMIT DROP AS
-SELECT bucket_id, CASE WHEN bucket_id IN (TABLE edited_rules) THEN dormant - 'replication'
-                       ELSE dormant END AS dormant
+SELECT bucket_id, replication_deletes,
+       CASE WHEN bucket_id IN (TABLE edited_rules) THEN dormant - 'replication' ELSE dormant END
+       AS dormant
   FROM namespace_holding WHERE dormant <> '{}' AND bucket_id NOT IN (TABLE shared_bucket)
 """
 _KEEP_DORMANT = """
-UPDATE namespace_holding h SET dormant = o.dormant || h.dormant FROM dormant_at_target o
- WHERE o.bucket_id = h.bucket_id
+UPDATE namespace_holding h
+   SET dormant = o.dormant || h.dormant,
+       replication_deletes = CASE WHEN o.dormant ? 'replication' THEN o.replication_deletes
+                                  ELSE h.replication_deletes END
+  FROM dormant_at_target o WHERE o.bucket_id = h.bucket_id
 """
 _LOST = """
 SELECT e.name FROM namespace_bucket e JOIN namespace n ON n.cell = e.cell

@@ -13,8 +13,24 @@ from objstore_site.recovery import replication_routes
 from objstore_site.recovery.replication_routes import BucketRoutes, Histories
 from objstore_site.recovery.staging import Staged
 
+_EDITED = "TABLE edited_rules EXCEPT TABLE shared_bucket"
 _UNTRACKED = "SELECT id FROM replication_link WHERE NOT is_tracked"
-_CANCEL_BACKFILL = "UPDATE replication_resync SET backfill = backfill - %s WHERE bucket_id = %s"
+# Returns the bucket's name if the cancelled backfill would have covered a version that returns.
+_CANCEL_BACKFILL = """
+WITH cancelled AS (
+    UPDATE replication_resync SET backfill = backfill - %s
+     WHERE bucket_id = %s AND backfill ? %s RETURNING bucket_id)
+SELECT name FROM bucket b JOIN cancelled ON bucket_id = b.id WHERE EXISTS (
+    SELECT FROM version v WHERE v.bucket_id = b.id
+       AND NOT EXISTS (SELECT FROM later.version t WHERE t.id = v.id))
+"""
+# Whether a version returns that was queued on a link which has been replaced since.
+_QUEUED_RETURNS = """
+SELECT name FROM bucket WHERE id = %s AND EXISTS (
+    SELECT FROM replication_transfer o JOIN version v ON v.id = o.version_id
+     WHERE o.link_id = %s AND o.action IN ('put', 'repair')
+       AND NOT EXISTS (SELECT FROM later.version t WHERE t.id = v.id))
+"""
 _UNFINISHED = """
 SELECT DISTINCT b.name FROM later.replication_resync t JOIN bucket b ON b.id = t.bucket_id
   JOIN replication_link l ON l.bucket_id = b.id AND t.backfill ? l.destination
@@ -28,11 +44,11 @@ class EditedRules:
 
     def __init__(self, stage: Staged, before: Histories) -> None:
         self._stage, self._before = stage, before
-        edited = {one for (one,) in stage.run("TABLE edited_rules EXCEPT TABLE shared_bucket")}
+        self.buckets: set[UUID] = {one for (one,) in stage.run(_EDITED)}
         self._restored = {
             bucket: found
             for bucket, found in replication_routes.read(stage).items()
-            if bucket in edited
+            if bucket in self.buckets
         }
 
     def misdirected(self) -> Iterator[tuple[UUID, str]]:
@@ -54,11 +70,15 @@ class EditedRules:
                 if has_moved or (route.link in untracked and destination in backfilled):
                     yield bucket, destination
 
-    def cancel_backfills(self) -> list[str]:
-        """Those that were requested for other rules. Returns the buckets that still need one."""
+    def settle_backlogs(self) -> set[str]:
+        """Cancel the backfills of other rules. Returns the buckets that are left behind."""
+        names = []
         for bucket, restored in self._restored.items():
             older = self._before.own.get(bucket, BucketRoutes())
-            if rules := restored.configuration:
-                for destination in rules.rescoped_since(older.configuration):
-                    self._stage.run(_CANCEL_BACKFILL, destination, bucket)
-        return [name for (name,) in self._stage.run(_UNFINISHED)]
+            rules = restored.configuration
+            for destination in rules.rescoped_since(older.configuration) if rules else ():
+                names += self._stage.run(_CANCEL_BACKFILL, destination, bucket, destination)
+            for destination, route in restored.routes.items():
+                if (former := older.routes.get(destination, route)).link != route.link:
+                    names += self._stage.run(_QUEUED_RETURNS, bucket, former.link)
+        return {name for (name,) in names + self._stage.run(_UNFINISHED)}

@@ -67,6 +67,13 @@ SELECT bucket_id::text FROM removed_link r LEFT JOIN later.replication_link t
        SELECT FROM touched WHERE (tbl, op) = ('replication_link', 'delete') AND r.id IS NULL
           AND key = jsonb_build_array(t.id))
 """
+_PLAIN_REPLICAS = (
+    "t.link_id IN (TABLE usable_link)"
+    " AND t.identity IN (SELECT identity FROM kept_version WHERE is_new)",
+    "t.link_id IN (SELECT id FROM edited_link) AND t.identity IN (SELECT coalesce(source_id, id)"
+    " FROM version WHERE bucket_id IN (TABLE edited_rules)"
+    " UNION SELECT version_id FROM replication_transfer WHERE action = 'delete')",
+)
 _NOT_SENT = """
 SELECT DISTINCT b.name
   FROM later.replication_transfer t JOIN kept_version k ON k.id = t.version_id
@@ -108,14 +115,14 @@ def keep(stage: Staged, added_buckets: str, before: Histories) -> list[str]:
         stage, replication_routes.contested(stage, winner=before.journal, loser=before.own)
     )
     stage.run_file("replication_protect.sql")
-    stage.take(
-        "replication_plain_replica",
-        "t.identity IN (SELECT identity FROM kept_version WHERE is_new"
-        " UNION SELECT identity FROM later_selection) AND t.link_id IN (TABLE usable_link)",
+    for where in _PLAIN_REPLICAS:
+        stage.take("replication_plain_replica", where)
+    stage.run(_RESYNC, [], list(replication_routes.lost_links(stage, before) | edited.buckets))
+    unsent = edited.settle_backlogs() | {name for (name,) in stage.run(_NOT_SENT)}
+    reason = (
+        "one of the two was deleted or replaced, the destination has no versioning, or another"
+        " tenant replicates there"
     )
-    stage.run(_RESYNC, [], list(replication_routes.lost_links(stage, before)))
-    unsent = {*edited.cancel_backfills(), *(name for (name,) in stage.run(_NOT_SENT))}
-    reason = "one of the two was deleted or replaced, or another tenant replicates there"
     remarks = [one.text for one in _remove_rules(stage, reason)]
     stage.run(_FORGET)
     for name, endpoint in stage.run(_MOVED_BACK):

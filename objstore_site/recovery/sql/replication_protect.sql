@@ -9,34 +9,68 @@ SELECT v.id, coalesce(v.source_id, v.id) AS identity, bool_or(m.op = 'insert') A
   FROM merged m JOIN version v ON v.id::text = m.key ->> 0
  WHERE m.tbl = 'version' AND m.op IN ('insert', 'update', 'acl') AND v.bucket_id NOT IN (TABLE shared_bucket)
  GROUP BY v.id;
--- What the rules that were edited since have selected among the older versions.
-CREATE TEMP TABLE later_selection ON COMMIT DROP AS
-SELECT t.link_id, t.version_id, coalesce(v.source_id, v.id) AS identity
-  FROM later.replication_selection t JOIN version v ON v.id = t.version_id
- WHERE t.link_id IN (SELECT id FROM replication_link JOIN usable_link USING (id)
-                      WHERE bucket_id IN (TABLE edited_rules EXCEPT TABLE shared_bucket))
+CREATE TEMP TABLE edited_link ON COMMIT DROP AS
+SELECT id, bucket_id,
+       id::text IN (SELECT key ->> 0 FROM merged WHERE tbl = 'replication_link' AND op = 'insert') AS is_new
+  FROM replication_link JOIN usable_link USING (id)
+ WHERE bucket_id IN (TABLE edited_rules EXCEPT TABLE shared_bucket);
+ANALYZE usable_link, kept_version, edited_link, later.replication_selection, later.replication_transfer;
+
+-- Those of the versions that stay, and those that edited rules have made among the older versions.
+CREATE TEMP TABLE taken_selection ON COMMIT DROP AS
+SELECT link_id, version_id FROM later.replication_selection
+ WHERE version_id IN (SELECT id FROM kept_version WHERE is_new) AND link_id IN (TABLE usable_link)
+UNION
+SELECT link_id, version_id FROM later.replication_selection t JOIN version v ON v.id = t.version_id
+ WHERE t.link_id IN (SELECT id FROM edited_link)
    AND NOT EXISTS (SELECT FROM replication_selection o WHERE (o.link_id, o.version_id) = (t.link_id, t.version_id))
-   AND NOT EXISTS (SELECT FROM replication_transfer o WHERE (o.link_id, o.version_id) = (t.link_id, t.version_id));
-ANALYZE usable_link, kept_version, later_selection;
+   AND NOT EXISTS (SELECT FROM replication_transfer o
+                    WHERE (o.link_id, o.version_id) = (t.link_id, t.version_id) AND o.action NOT IN ('amend', 'delete'));
+ANALYZE taken_selection;
 
 -- The rows get new numbers, because both histories may have used one after an earlier restore.
 INSERT INTO replication_selection (id, link_id, version_id)
 SELECT last.id + row_number() OVER (), link_id, version_id
-  FROM (SELECT link_id, version_id FROM later.replication_selection
-         WHERE version_id IN (SELECT id FROM kept_version WHERE is_new) AND link_id IN (TABLE usable_link)
-         UNION SELECT link_id, version_id FROM later_selection) selected,
+  FROM taken_selection,
        (SELECT coalesce(max(id), 0) AS id
           FROM (SELECT id FROM replication_selection UNION ALL SELECT id FROM later.replication_selection) used) last
     ON CONFLICT DO NOTHING;
 
+-- A local destination goes back too, so it may have lost what had arrived. A key's oldest version is sent first.
+INSERT INTO replication_transfer (id, link_id, action, key, version_id, size, is_marker, attempts, last_error)
+SELECT last.id + row_number() OVER (ORDER BY v.key, v.rank DESC), l.id, 'put', v.key, v.id, v.size, v.is_marker, 0, ''
+  FROM taken_selection s JOIN version v ON v.id = s.version_id
+  JOIN replication_link l ON l.id = s.link_id AND l.remote_id IS NULL
+  JOIN bucket holder ON holder.name = split_part(l.destination, ':', -1),
+       (SELECT coalesce(max(id), 0) AS id
+          FROM (SELECT id FROM replication_transfer UNION ALL SELECT id FROM later.replication_transfer) used) last
+ WHERE v.replication IS DISTINCT FROM 'REPLICA'
+   AND NOT EXISTS (SELECT FROM later.replication_transfer t
+                    WHERE (t.link_id, t.version_id) = (l.id, v.id) AND t.action IN ('put', 'repair'))
+   AND NOT EXISTS (SELECT FROM version r WHERE (r.id, r.bucket_id) = (coalesce(v.source_id, v.id), holder.id))
+   AND NOT EXISTS (SELECT FROM version r WHERE r.id = replica_alias(holder.id, coalesce(v.source_id, v.id)));
+
 INSERT INTO replication_transfer
 SELECT result.*
   FROM (SELECT to_jsonb(t) AS content, row_number() OVER (ORDER BY t.id) AS place
-          FROM later.replication_transfer t LEFT JOIN kept_version k ON k.id = t.version_id
-          LEFT JOIN later_selection s USING (link_id, version_id)
-         WHERE CASE t.action WHEN 'delete' THEN false WHEN 'amend' THEN k.id IS NOT NULL
-                             ELSE k.is_new OR s.link_id IS NOT NULL END
-           AND t.link_id IN (TABLE usable_link)) queued,
+          FROM later.replication_transfer t
+         WHERE t.id IN (
+               SELECT id FROM later.replication_transfer JOIN taken_selection USING (link_id, version_id)
+                WHERE action NOT IN ('amend', 'delete')
+               UNION
+               SELECT t.id FROM later.replication_transfer t JOIN kept_version k ON k.id = t.version_id
+                WHERE (t.action = 'amend' OR k.is_new AND t.action <> 'delete') AND t.link_id IN (TABLE usable_link)
+               UNION
+               -- At a plain server, an older version that arrived late hides a newer one until that is sent again.
+               SELECT t.id FROM later.replication_transfer t JOIN edited_link l ON l.id = t.link_id
+                WHERE t.action = 'reorder' AND t.version_id IN (SELECT id FROM version)
+               UNION
+               -- A link from after the target has no older backlog, but may have taken over waiting deletes.
+               SELECT t.id FROM later.replication_transfer t JOIN edited_link l ON l.id = t.link_id AND l.is_new
+                WHERE t.action = 'delete' AND NOT EXISTS (
+                      SELECT FROM version v
+                       WHERE (v.bucket_id, v.key, coalesce(v.source_id, v.id)) = (l.bucket_id, t.key, t.version_id)))
+       ) queued,
        (SELECT coalesce(max(id), 0) AS id
           FROM (SELECT id FROM replication_transfer UNION ALL SELECT id FROM later.replication_transfer) used) last,
        jsonb_populate_record(NULL::replication_transfer, content || jsonb_build_object('id', last.id + place)) result;
@@ -47,7 +81,7 @@ UPDATE version v SET amended_at = coalesce(t.amended_at, queued.since)
   JOIN (SELECT version_id AS id, max(since) AS since FROM replication_transfer GROUP BY 1) queued USING (id)
  WHERE k.id = v.id AND k.keeps_acl;
 
-UPDATE version v SET replication = replication_status(v) WHERE id IN (SELECT version_id FROM later_selection);
+UPDATE version v SET replication = replication_status(v) WHERE id IN (SELECT version_id FROM taken_selection);
 
 -- Nothing is pending for a destination that is gone.
 UPDATE version v SET replication = replication_status(v) FROM kept_version k

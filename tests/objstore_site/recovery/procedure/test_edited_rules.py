@@ -1,15 +1,18 @@
 """A restore keeps later edits of replication rules, and nothing waits for a rule that is gone."""
 
 import json
+from uuid import uuid4
 
 import pytest
+from django.db import transaction
 
 from buckets import control
 from buckets.configuration.replication import ReplicationConfiguration, ReplicationRule
 from buckets.models import Bucket
 from objstore_core.django_helpers import statements
+from objstore_features.namespace.mirror import settings
 from objstore_features.namespace.models import Holding, Namespace
-from objstore_features.replication.models import Link, Resync
+from objstore_features.replication.models import Link, Resync, Transfer
 from objstore_features.replication.transfers import backlog, resync
 from tests.objstore_site.recovery.procedure.test_kept_backlog import (
     BACKLOG,
@@ -32,6 +35,10 @@ from tests.objstore_site.recovery.procedure.test_merged_replication import (
 from workers.handlers.replicas.replication_resync import replication_resync
 
 STATUSES = "SELECT replication FROM version ORDER BY key"
+QUEUED = "SELECT version_id FROM replication_transfer WHERE action = 'put' ORDER BY id"
+QUEUE_LATEST = """
+SELECT queue_transfer(l.id, %s, v, false) FROM replication_link l, version v WHERE v.is_latest
+"""
 PRESS = {"prefix": "press/"}
 EDITS = {
     "removed": [PRESS],
@@ -45,6 +52,11 @@ def set_rules(bucket, *rules):
     found = [ReplicationRule(**{"destination": DESTINATION} | one) for one in rules]
     body = ReplicationConfiguration(found).dumps()
     control.put_document(control.get(bucket.bucket).id, "replication", body)
+
+
+def erase(source, bucket, key):
+    version = statements.one("SELECT id FROM version WHERE key = %s", key)
+    source.do(bucket, "delete", key, version.hex)
 
 
 def run_passes(copy, cursor=None):
@@ -130,7 +142,7 @@ def test_a_kept_rule_sends_what_it_selected_and_no_version_that_returns(source, 
     if earlier == "narrower with a backfill":
         backlog.resync(control.get(bucket.bucket).id, [DESTINATION])
     copy.fork()
-    statements.changed("DELETE FROM version WHERE key = 'secret'")
+    erase(source, bucket, "secret")
     if earlier == "deleted":
         stop(bucket)
     backfill(bucket)
@@ -142,7 +154,84 @@ def test_a_kept_rule_sends_what_it_selected_and_no_version_that_returns(source, 
     assert copy.sql(BACKLOG) == [("unsent", "put")]
     assert copy.column(STATUSES) == [None, "COMPLETED", "PENDING"]
     assert copy.column("SELECT remote_id FROM replication_plain_replica") == ["sent"]
-    assert "has not been replicated" not in said
+    assert ("has not been replicated" in said) == (earlier == "narrower with a backfill")
+
+
+@pytest.mark.parametrize("is_kept", [False, True])
+def test_what_a_local_destination_loses_is_sent_again_oldest_first(source, copy, is_kept):
+    bucket, arn = narrow_rule(source, is_remote=False)
+    for _ in range(2):
+        put(source, bucket, "old")
+    copy.fork()
+    replicate(bucket, arn, existing_objects=True)
+    backlog.resync(bucket_id := control.get(bucket.bucket).id, [arn])
+    list(replication_resync(str(bucket_id), None, None))
+    if is_kept:
+        put(source, bucket, "with a hold", is_held=True)
+    sent = statements.rows(QUEUED)
+    Transfer.objects.all().delete()
+    backlog.set_status([version for (version,) in sent])
+
+    copy.restore()
+
+    assert copy.sql(QUEUED) == sent
+    assert copy.column(STATUSES) == ["PENDING"] * (2 + is_kept)
+
+
+def test_the_restore_names_a_returning_version_whose_link_was_replaced(source, copy):
+    backfill(bucket := source.bucket("Enabled"))
+    put(source, bucket, "waiting")
+    copy.fork()
+    stop(bucket)
+    backfill(bucket)
+    erase(source, bucket, "waiting")
+
+    said = " ".join(copy.restore().kept)
+
+    assert f"replication verify {bucket.bucket} --repair --all" in said
+
+
+def test_a_version_that_a_later_backfill_hid_at_a_plain_server_is_sent_again(source, copy):
+    put(source, bucket := source.bucket("Enabled"), "k")
+    replicate(bucket)
+    put(source, bucket, "k")
+    deliver("k")
+    copy.fork()
+    backfill(bucket)
+    deliver("k")
+    statements.rows(QUEUE_LATEST, "reorder")
+
+    copy.restore()
+
+    assert copy.sql(BACKLOG) == [("k", "reorder")]
+
+
+def test_a_waiting_amend_does_not_stand_for_a_later_backfill(source, copy):
+    bucket, _ = narrow_rule(source, is_remote=True)
+    put(source, bucket, "old")
+    statements.rows(QUEUE_LATEST, "amend")
+    copy.fork()
+    backfill(bucket)
+
+    copy.restore()
+
+    assert copy.sql(BACKLOG) == [("old", "amend"), ("old", "put")]
+
+
+def test_a_later_link_sends_no_delete_of_a_version_that_returns(source, copy):
+    replicate(bucket := source.bucket("Enabled"))
+    put(source, bucket, "returns")
+    copy.fork()
+    stop(bucket)
+    replicate(bucket, version_deletes=True)
+    put(source, bucket, "stays deleted")
+    for key in ("returns", "stays deleted"):
+        erase(source, bucket, key)
+
+    copy.restore()
+
+    deletes = copy.column("SELECT key FROM replication_transfer WHERE action = 'delete'")
+    assert deletes == ["stays deleted"]
 
 
 def test_the_backlog_of_rules_that_were_set_again_stays(source, copy):
@@ -198,22 +287,55 @@ def test_a_later_rule_goes_with_the_versioning_of_its_destination(source, copy):
     assert f"The replication of the bucket {bucket.bucket} stays as it is now." in said
 
 
+def make_dormant(bucket):
+    """As at a home that lacks what the settings need, and has a delete to pass on."""
+    bucket_id = control.get(bucket.bucket).id
+    dormant = {"replication": backlog.rules_of(bucket_id).dumps()}
+    stop(bucket)
+    Namespace.objects.create(cell="east")
+    deletes = [[DESTINATION, "erased", str(uuid4()), False]]
+    Holding.objects.create(
+        bucket_id=bucket_id, epoch=1, dormant=dormant, replication_deletes=deletes
+    )
+
+
+def wake(bucket):
+    with transaction.atomic():
+        settings.resume(Bucket.objects.get(name=bucket.bucket))
+
+
 @pytest.mark.parametrize("restores_access", [False, True])
 def test_settings_that_were_dormant_at_the_target_are_not_lost(source, copy, restores_access):
-    bucket = source.bucket("Enabled")
-    rules = ReplicationConfiguration([ReplicationRule(destination=DESTINATION)]).dumps()
-    dormant = {"replication": rules, "lifecycle": "rules"}
-    Namespace.objects.create(cell="east")
-    Holding.objects.create(bucket_id=control.get(bucket.bucket).id, epoch=1, dormant=dormant)
+    replicate(bucket := source.bucket("Enabled"))
+    make_dormant(bucket)
+    statements.changed("""UPDATE namespace_holding SET dormant = dormant || '{"logging": ""}'""")
     copy.fork()
-    Holding.objects.update(dormant={})
-    replicate(bucket)
+    statements.changed("UPDATE namespace_holding SET dormant = dormant - 'logging'")
+    wake(bucket)
 
     copy.restore(restores_access=restores_access)
 
     kinds = copy.column("SELECT jsonb_object_keys(dormant) FROM namespace_holding ORDER BY 1")
-    assert kinds == ["lifecycle"] + ["replication"] * restores_access
+    assert kinds == ["logging"] + ["replication"] * restores_access
     assert destinations(copy) == ([] if restores_access else [DESTINATION])
+    assert copy.sql(BACKLOG) == ([] if restores_access else [("erased", "delete")])
+    waiting = copy.column("SELECT replication_deletes -> 0 ->> 1 FROM namespace_holding")
+    assert waiting == ["erased" if restores_access else None]
+
+
+def test_nothing_stays_pending_for_dormant_rules_that_were_deleted(source, copy):
+    replicate(bucket := source.bucket("Enabled"))
+    put(source, bucket, "waiting")
+    make_dormant(bucket)
+    copy.fork()
+    wake(bucket)
+    stop_and_settle(bucket)
+    Resync.objects.all().delete()
+
+    copy.restore()
+    run_passes(copy)
+
+    assert copy.column(STATUSES) == [None]
 
 
 def test_a_restore_leaves_nothing_pending_for_deleted_rules(source, copy):
