@@ -21,7 +21,7 @@ WITH cancelled AS (
     UPDATE replication_resync SET backfill = backfill - %s
      WHERE bucket_id = %s AND backfill ? %s RETURNING bucket_id)
 SELECT name FROM bucket b JOIN cancelled ON bucket_id = b.id WHERE EXISTS (
-    SELECT FROM version v WHERE v.bucket_id = b.id
+    SELECT FROM version v WHERE v.bucket_id = b.id AND v.key ^@ ANY (%s::text[])
        AND NOT EXISTS (SELECT FROM later.version t WHERE t.id = v.id))
 """
 # Whether a version returns that was queued on a link which has been replaced since.
@@ -77,7 +77,14 @@ class EditedRules:
             older = self._before.own.get(bucket, BucketRoutes())
             rules = restored.configuration
             for destination in rules.rescoped_since(older.configuration) if rules else ():
-                names += self._stage.run(_CANCEL_BACKFILL, destination, bucket, destination)
+                prefixes = [
+                    rule.prefix or ""
+                    for rule in (older.configuration.rules if older.configuration else ())
+                    if rule.destination == destination and rule.enabled and rule.existing_objects
+                ]
+                names += self._stage.run(
+                    _CANCEL_BACKFILL, destination, bucket, destination, prefixes
+                )
             for destination, route in restored.routes.items():
                 if (former := older.routes.get(destination, route)).link != route.link:
                     names += self._stage.run(_QUEUED_RETURNS, bucket, former.link)

@@ -10,7 +10,7 @@ SELECT v.id, coalesce(v.source_id, v.id) AS identity, bool_or(m.op = 'insert') A
  WHERE m.tbl = 'version' AND m.op IN ('insert', 'update', 'acl') AND v.bucket_id NOT IN (TABLE shared_bucket)
  GROUP BY v.id;
 CREATE TEMP TABLE edited_link ON COMMIT DROP AS
-SELECT id, bucket_id,
+SELECT id, bucket_id, remote_id,
        id::text IN (SELECT key ->> 0 FROM merged WHERE tbl = 'replication_link' AND op = 'insert') AS is_new
   FROM replication_link JOIN usable_link USING (id)
  WHERE bucket_id IN (TABLE edited_rules EXCEPT TABLE shared_bucket);
@@ -36,15 +36,21 @@ SELECT last.id + row_number() OVER (), link_id, version_id
           FROM (SELECT id FROM replication_selection UNION ALL SELECT id FROM later.replication_selection) used) last
     ON CONFLICT DO NOTHING;
 
--- A local destination goes back too, so it may have lost what had arrived. A key's oldest version is sent first.
+-- A local destination goes back too, so it may lose replicas that it has now. A key's oldest version is sent first.
 INSERT INTO replication_transfer (id, link_id, action, key, version_id, size, is_marker, attempts, last_error)
 SELECT last.id + row_number() OVER (ORDER BY v.key, v.rank DESC), l.id, 'put', v.key, v.id, v.size, v.is_marker, 0, ''
-  FROM taken_selection s JOIN version v ON v.id = s.version_id
+  FROM (TABLE taken_selection UNION
+        SELECT link_id, version_id FROM replication_selection WHERE link_id IN (
+            SELECT id FROM replication_link JOIN usable_link USING (id)
+             WHERE remote_id IS NULL AND bucket_id IN (TABLE shared_bucket))) s
+  JOIN version v ON v.id = s.version_id
   JOIN replication_link l ON l.id = s.link_id AND l.remote_id IS NULL
   JOIN bucket holder ON holder.name = split_part(l.destination, ':', -1),
        (SELECT coalesce(max(id), 0) AS id
           FROM (SELECT id FROM replication_transfer UNION ALL SELECT id FROM later.replication_transfer) used) last
  WHERE v.replication IS DISTINCT FROM 'REPLICA'
+   AND EXISTS (SELECT FROM unnest(ARRAY[coalesce(v.source_id, v.id), replica_alias(holder.id, coalesce(v.source_id, v.id))]) id
+                 JOIN later.version r USING (id) WHERE r.bucket_id = holder.id)
    AND NOT EXISTS (SELECT FROM later.replication_transfer t
                     WHERE (t.link_id, t.version_id) = (l.id, v.id) AND t.action IN ('put', 'repair'))
    AND NOT EXISTS (SELECT FROM version r WHERE (r.id, r.bucket_id) = (coalesce(v.source_id, v.id), holder.id))
@@ -63,11 +69,14 @@ SELECT result.*
                UNION
                -- At a plain server, an older version that arrived late hides a newer one until that is sent again.
                SELECT t.id FROM later.replication_transfer t JOIN edited_link l ON l.id = t.link_id
-                WHERE t.action = 'reorder' AND t.version_id IN (SELECT id FROM version)
+                WHERE t.action = 'reorder' AND t.version_id IN (SELECT id FROM version) AND NOT EXISTS (
+                      SELECT FROM replication_transfer o
+                       WHERE (o.link_id, o.version_id, o.action) = (t.link_id, t.version_id, t.action))
                UNION
-               -- A link from after the target has no older backlog, but may have taken over waiting deletes.
+               -- A link from after the target has no older backlog, but may have taken over waiting deletes. A local
+               -- destination gets none, because what it holds after the restore is to stay.
                SELECT t.id FROM later.replication_transfer t JOIN edited_link l ON l.id = t.link_id AND l.is_new
-                WHERE t.action = 'delete' AND NOT EXISTS (
+                WHERE t.action = 'delete' AND l.remote_id IS NOT NULL AND NOT EXISTS (
                       SELECT FROM version v
                        WHERE (v.bucket_id, v.key, coalesce(v.source_id, v.id)) = (l.bucket_id, t.key, t.version_id)))
        ) queued,

@@ -14,6 +14,7 @@ from objstore_features.namespace.mirror import settings
 from objstore_features.namespace.models import Holding, Namespace
 from objstore_features.replication.models import Link, Resync, Transfer
 from objstore_features.replication.transfers import backlog, resync
+from objstore_site.recovery.staging import Staged
 from tests.objstore_site.recovery.procedure.test_kept_backlog import (
     BACKLOG,
     DESTINATION,
@@ -26,6 +27,7 @@ from tests.objstore_site.recovery.procedure.test_kept_backlog import (
     stop,
 )
 from tests.objstore_site.recovery.procedure.test_merged_replication import (
+    either_kind,
     either_way,
     history,
     merge,
@@ -36,6 +38,11 @@ from workers.handlers.replicas.replication_resync import replication_resync
 
 STATUSES = "SELECT replication FROM version ORDER BY key"
 QUEUED = "SELECT version_id FROM replication_transfer WHERE action = 'put' ORDER BY id"
+LATER_REPLICAS = """
+INSERT INTO later.version SELECT replica.* FROM later.version t, jsonb_populate_record(
+    t, jsonb_build_object('id', replica_alias(%s, t.id), 'bucket_id', %s::uuid)) replica
+ WHERE t.key = 'old'
+"""
 QUEUE_LATEST = """
 SELECT queue_transfer(l.id, %s, v, false) FROM replication_link l, version v WHERE v.is_latest
 """
@@ -154,28 +161,46 @@ def test_a_kept_rule_sends_what_it_selected_and_no_version_that_returns(source, 
     assert copy.sql(BACKLOG) == [("unsent", "put")]
     assert copy.column(STATUSES) == [None, "COMPLETED", "PENDING"]
     assert copy.column("SELECT remote_id FROM replication_plain_replica") == ["sent"]
-    assert ("has not been replicated" in said) == (earlier == "narrower with a backfill")
+    assert "has not been replicated" not in said
 
 
-@pytest.mark.parametrize("is_kept", [False, True])
-def test_what_a_local_destination_loses_is_sent_again_oldest_first(source, copy, is_kept):
-    bucket, arn = narrow_rule(source, is_remote=False)
-    for _ in range(2):
-        put(source, bucket, "old")
+def test_the_restore_names_a_returning_version_whose_backfill_it_cancels(source, copy):
+    put(source, bucket := source.bucket("Enabled"), "returns")
+    backfill(bucket, is_finished=False)
     copy.fork()
-    replicate(bucket, arn, existing_objects=True)
-    backlog.resync(bucket_id := control.get(bucket.bucket).id, [arn])
+    erase(source, bucket, "returns")
+    set_rules(bucket, {"existing_objects": True}, PRESS)
+
+    assert f"replication verify {bucket.bucket} --repair" in " ".join(copy.restore().kept)
+
+
+@pytest.mark.parametrize("is_shared", [False, True])
+def test_only_what_a_local_destination_loses_is_sent_again(source, copy, monkeypatch, is_shared):
+    local = source.bucket("Enabled")
+    replicate(bucket := source.bucket("Enabled"), local.bucket, **PRESS)
+    for key in ("old", "old", "replica deleted"):
+        put(source, bucket, key)
+    copy.fork()
+    replicate(bucket, local.bucket, existing_objects=True)
+    backlog.resync(bucket_id := control.get(bucket.bucket).id, [f"arn:aws:s3:::{local.bucket}"])
     list(replication_resync(str(bucket_id), None, None))
-    if is_kept:
-        put(source, bucket, "with a hold", is_held=True)
     sent = statements.rows(QUEUED)
     Transfer.objects.all().delete()
     backlog.set_status([version for (version,) in sent])
+    if is_shared:
+        share(bucket)
+    run_file = Staged.run_file
+
+    def with_replicas(stage, name):
+        if name == "replication_protect.sql":
+            stage.run(LATER_REPLICAS, *[control.get(local.bucket).id] * 2)
+        run_file(stage, name)
+
+    monkeypatch.setattr(Staged, "run_file", with_replicas)
 
     copy.restore()
 
-    assert copy.sql(QUEUED) == sent
-    assert copy.column(STATUSES) == ["PENDING"] * (2 + is_kept)
+    assert copy.sql(QUEUED) == sent[:2]
 
 
 def test_the_restore_names_a_returning_version_whose_link_was_replaced(source, copy):
@@ -218,12 +243,14 @@ def test_a_waiting_amend_does_not_stand_for_a_later_backfill(source, copy):
     assert copy.sql(BACKLOG) == [("old", "amend"), ("old", "put")]
 
 
-def test_a_later_link_sends_no_delete_of_a_version_that_returns(source, copy):
-    replicate(bucket := source.bucket("Enabled"))
+@either_kind
+def test_a_later_link_deletes_nothing_that_the_restore_may_bring_back(source, copy, is_remote):
+    bucket, arn = narrow_rule(source, is_remote)
+    replicate(bucket, arn)
     put(source, bucket, "returns")
     copy.fork()
     stop(bucket)
-    replicate(bucket, version_deletes=True)
+    replicate(bucket, arn, version_deletes=True)
     put(source, bucket, "stays deleted")
     for key in ("returns", "stays deleted"):
         erase(source, bucket, key)
@@ -231,7 +258,7 @@ def test_a_later_link_sends_no_delete_of_a_version_that_returns(source, copy):
     copy.restore()
 
     deletes = copy.column("SELECT key FROM replication_transfer WHERE action = 'delete'")
-    assert deletes == ["stays deleted"]
+    assert deletes == ["stays deleted"] * is_remote
 
 
 def test_the_backlog_of_rules_that_were_set_again_stays(source, copy):
