@@ -54,19 +54,15 @@ SELECT last + row_number() OVER (), id, 'cell_role', 'orphaned', 0 FROM bucket,
     ON CONFLICT (bucket_id, kind) DO UPDATE SET body = excluded.body
 """
 # A setting that was dormant at the target goes back to that, like the active ones of its bucket.
-_DORMANT_AT_TARGET = """
-CREATE TEMP TABLE dormant_at_target ON COMMIT DROP AS
-SELECT bucket_id, replication_deletes,
-       CASE WHEN bucket_id IN (TABLE edited_rules) THEN dormant - 'replication' ELSE dormant END
-       AS dormant
-  FROM namespace_holding WHERE dormant <> '{}' AND bucket_id NOT IN (TABLE shared_bucket)
-"""
 _KEEP_DORMANT = """
 UPDATE namespace_holding h
    SET dormant = o.dormant || h.dormant,
        replication_deletes = CASE WHEN o.dormant ? 'replication' THEN o.replication_deletes
                                   ELSE h.replication_deletes END
-  FROM dormant_at_target o WHERE o.bucket_id = h.bucket_id
+  FROM (SELECT bucket_id, replication_deletes,
+               CASE WHEN bucket_id IN (TABLE edited_rules) THEN dormant - 'replication'
+                    ELSE dormant END AS dormant FROM dormant_at_target) o
+ WHERE o.bucket_id = h.bucket_id AND h.bucket_id NOT IN (TABLE shared_bucket)
 """
 _LOST = """
 SELECT e.name FROM namespace_bucket e JOIN namespace n ON n.cell = e.cell
@@ -94,7 +90,6 @@ def keep_buckets(stage: Staged) -> list[str]:
 
 def keep_the_rest(stage: Staged) -> list[str]:
     """Returns what the operator should know."""
-    stage.run(_DORMANT_AT_TARGET)
     for table, where in (dict.fromkeys(_NAMESPACE, "true") | OF_BUCKETS).items():
         stage.drop(table, where)
         stage.take(table, where)

@@ -24,13 +24,13 @@ SELECT name FROM bucket b JOIN cancelled ON bucket_id = b.id WHERE EXISTS (
     SELECT FROM version v WHERE v.bucket_id = b.id AND v.key ^@ ANY (%s::text[])
        AND NOT EXISTS (SELECT FROM later.version t WHERE t.id = v.id))
 """
-# Whether a version returns that was queued on a link which has been replaced since.
-_QUEUED_RETURNS = """
-SELECT name FROM bucket WHERE id = %s AND EXISTS (
-    SELECT FROM replication_transfer o JOIN version v ON v.id = o.version_id
-     WHERE o.link_id = %s AND o.action IN ('put', 'repair')
+# Returns the bucket's name if a version returns that had not been sent.
+_UNSENT_RETURNS = """
+SELECT name FROM bucket b WHERE id = %s AND EXISTS (
+    SELECT FROM version v WHERE v.bucket_id = b.id AND v.replication IN ('PENDING', 'FAILED')
        AND NOT EXISTS (SELECT FROM later.version t WHERE t.id = v.id))
 """
+_UNTRACK = "UPDATE replication_link SET is_tracked = false WHERE id = %s"
 _UNFINISHED = """
 SELECT DISTINCT b.name FROM later.replication_resync t JOIN bucket b ON b.id = t.bucket_id
   JOIN replication_link l ON l.bucket_id = b.id AND t.backfill ? l.destination
@@ -71,21 +71,27 @@ class EditedRules:
                     yield bucket, destination
 
     def settle_backlogs(self) -> set[str]:
-        """Cancel the backfills of other rules. Returns the buckets that are left behind."""
+        """Fit the older backlogs to these rules. Names the buckets that have unsent versions."""
         names = []
         for bucket, restored in self._restored.items():
             older = self._before.own.get(bucket, BucketRoutes())
-            rules = restored.configuration
-            for destination in rules.rescoped_since(older.configuration) if rules else ():
+            if restored.configuration is None or older.configuration is None:
+                continue
+            for destination in restored.configuration.rescoped_since(older.configuration):
                 prefixes = [
                     rule.prefix or ""
-                    for rule in (older.configuration.rules if older.configuration else ())
+                    for rule in older.configuration.rules
                     if rule.destination == destination and rule.enabled and rule.existing_objects
                 ]
                 names += self._stage.run(
                     _CANCEL_BACKFILL, destination, bucket, destination, prefixes
                 )
-            for destination, route in restored.routes.items():
-                if (former := older.routes.get(destination, route)).link != route.link:
-                    names += self._stage.run(_QUEUED_RETURNS, bucket, former.link)
+            for destination in older.configuration.destinations & restored.routes.keys():
+                link, former = restored.routes[destination].link, older.routes.get(destination)
+                is_unchanged = restored.selection(destination) == older.selection(destination)
+                if former is None and is_unchanged:
+                    # As when dormant rules become active, the link then sends what is pending.
+                    self._stage.run(_UNTRACK, link)
+                elif former is None or former.link != link:
+                    names += self._stage.run(_UNSENT_RETURNS, bucket)
         return {name for (name,) in names + self._stage.run(_UNFINISHED)}

@@ -9,9 +9,18 @@ from uuid import UUID
 from buckets.configuration.replication import ReplicationConfiguration
 from objstore_site.recovery import merged_backlog, replication_routes
 from objstore_site.recovery.edited_rules import EditedRules
-from objstore_site.recovery.replication_routes import Histories
+from objstore_site.recovery.replication_routes import BucketRoutes, Histories
 from objstore_site.recovery.staging import Conflict, Staged
 
+_PREPARE_RESTORE = """
+CREATE TEMP TABLE remote_at_target ON COMMIT DROP AS SELECT id, endpoint FROM remote;
+CREATE TEMP TABLE dormant_at_target ON COMMIT DROP AS
+SELECT bucket_id, dormant, replication_deletes FROM namespace_holding WHERE dormant <> '{}';
+CREATE TEMP TABLE edited_rules (bucket_id uuid) ON COMMIT DROP
+"""
+_DORMANT_RULES = """
+SELECT bucket_id, dormant ->> 'replication' FROM dormant_at_target WHERE dormant ? 'replication'
+"""
 # A shared bucket stays as it is now, even if access goes back.
 _REMOTES_OF_SHARED = """
 t.id IN (SELECT remote_id FROM replication_link WHERE bucket_id IN (TABLE shared_bucket))
@@ -70,9 +79,8 @@ SELECT bucket_id::text FROM removed_link r LEFT JOIN later.replication_link t
 _PLAIN_REPLICAS = (
     "t.link_id IN (TABLE usable_link)"
     " AND t.identity IN (SELECT identity FROM kept_version WHERE is_new)",
-    "t.link_id IN (SELECT id FROM edited_link) AND t.identity IN (SELECT coalesce(source_id, id)"
-    " FROM version WHERE bucket_id IN (TABLE edited_rules)"
-    " UNION SELECT version_id FROM replication_transfer WHERE action = 'delete')",
+    "t.link_id IN (SELECT id FROM edited_link) AND t.identity IN"
+    " (SELECT coalesce(source_id, id) FROM version WHERE bucket_id IN (TABLE edited_rules))",
 )
 _NOT_SENT = """
 SELECT DISTINCT b.name
@@ -91,11 +99,12 @@ def prepare(stage: Staged) -> Histories:
 
 
 def prepare_restore(stage: Staged) -> Histories:
-    stage.run(
-        "CREATE TEMP TABLE remote_at_target ON COMMIT DROP AS SELECT id, endpoint FROM remote"
-    )
-    stage.run("CREATE TEMP TABLE edited_rules (bucket_id uuid) ON COMMIT DROP")
-    return prepare(stage)
+    """Rules that are dormant at the target count as that side's, although they have no links."""
+    stage.run(_PREPARE_RESTORE)
+    before = prepare(stage)
+    for bucket, body in stage.run(_DORMANT_RULES):
+        before.own.setdefault(bucket, BucketRoutes(body))
+    return before
 
 
 def keep(stage: Staged, added_buckets: str, before: Histories) -> list[str]:

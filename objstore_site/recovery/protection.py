@@ -78,7 +78,7 @@ UNION
 SELECT bucket_id FROM bucket_document o JOIN later.bucket_document t USING (bucket_id, kind)
  WHERE kind = 'replication' AND o.body <> t.body
 UNION
-SELECT bucket_id FROM namespace_holding WHERE dormant ? 'replication'
+SELECT bucket_id FROM dormant_at_target WHERE dormant ? 'replication'
 """
 _IS_KNOWN = "t.bucket_id IN (SELECT id FROM later.bucket UNION SELECT id FROM deleted_bucket)"
 _GRANTS = """

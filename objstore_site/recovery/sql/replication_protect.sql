@@ -10,9 +10,7 @@ SELECT v.id, coalesce(v.source_id, v.id) AS identity, bool_or(m.op = 'insert') A
  WHERE m.tbl = 'version' AND m.op IN ('insert', 'update', 'acl') AND v.bucket_id NOT IN (TABLE shared_bucket)
  GROUP BY v.id;
 CREATE TEMP TABLE edited_link ON COMMIT DROP AS
-SELECT id, bucket_id, remote_id,
-       id::text IN (SELECT key ->> 0 FROM merged WHERE tbl = 'replication_link' AND op = 'insert') AS is_new
-  FROM replication_link JOIN usable_link USING (id)
+SELECT id, bucket_id, destination FROM replication_link JOIN usable_link USING (id)
  WHERE bucket_id IN (TABLE edited_rules EXCEPT TABLE shared_bucket);
 ANALYZE usable_link, kept_version, edited_link, later.replication_selection, later.replication_transfer;
 
@@ -36,53 +34,58 @@ SELECT last.id + row_number() OVER (), link_id, version_id
           FROM (SELECT id FROM replication_selection UNION ALL SELECT id FROM later.replication_selection) used) last
     ON CONFLICT DO NOTHING;
 
+-- The transfers to add, in the order of `step` and `place`.
+CREATE TEMP TABLE added_transfer (step int, place bigint, content jsonb) ON COMMIT DROP;
+
+-- The deletes that waited at the target for dormant rules, which have become active since.
+INSERT INTO added_transfer
+SELECT 1, place, jsonb_build_object('link_id', l.id, 'action', 'delete', 'key', one -> 1, 'version_id', one -> 2,
+                                    'is_marker', one -> 3)
+  FROM dormant_at_target o, jsonb_array_elements(o.replication_deletes) WITH ORDINALITY waiting (one, place), edited_link l
+ WHERE (l.bucket_id, l.destination) = (o.bucket_id, one ->> 0);
+
 -- A local destination goes back too, so it may lose replicas that it has now. A key's oldest version is sent first.
-INSERT INTO replication_transfer (id, link_id, action, key, version_id, size, is_marker, attempts, last_error)
-SELECT last.id + row_number() OVER (ORDER BY v.key, v.rank DESC), l.id, 'put', v.key, v.id, v.size, v.is_marker, 0, ''
+INSERT INTO added_transfer
+SELECT 2, row_number() OVER (ORDER BY v.key, v.rank DESC),
+       jsonb_build_object('link_id', l.id, 'action', 'put', 'key', v.key, 'version_id', v.id, 'size', v.size,
+                          'is_marker', v.is_marker)
   FROM (TABLE taken_selection UNION
         SELECT link_id, version_id FROM replication_selection WHERE link_id IN (
             SELECT id FROM replication_link JOIN usable_link USING (id)
              WHERE remote_id IS NULL AND bucket_id IN (TABLE shared_bucket))) s
-  JOIN version v ON v.id = s.version_id
+  JOIN version v ON v.id = s.version_id AND v.replication IS DISTINCT FROM 'REPLICA'
   JOIN replication_link l ON l.id = s.link_id AND l.remote_id IS NULL
-  JOIN bucket holder ON holder.name = split_part(l.destination, ':', -1),
-       (SELECT coalesce(max(id), 0) AS id
-          FROM (SELECT id FROM replication_transfer UNION ALL SELECT id FROM later.replication_transfer) used) last
- WHERE v.replication IS DISTINCT FROM 'REPLICA'
-   AND EXISTS (SELECT FROM unnest(ARRAY[coalesce(v.source_id, v.id), replica_alias(holder.id, coalesce(v.source_id, v.id))]) id
-                 JOIN later.version r USING (id) WHERE r.bucket_id = holder.id)
+  JOIN bucket holder ON holder.name = split_part(l.destination, ':', -1)
+ CROSS JOIN unnest(ARRAY[coalesce(v.source_id, v.id), replica_alias(holder.id, coalesce(v.source_id, v.id))]) replica_id
+  JOIN later.version replica ON (replica.id, replica.bucket_id) = (replica_id, holder.id)
+ WHERE NOT EXISTS (SELECT FROM version WHERE id = replica.id)
    AND NOT EXISTS (SELECT FROM later.replication_transfer t
-                    WHERE (t.link_id, t.version_id) = (l.id, v.id) AND t.action IN ('put', 'repair'))
-   AND NOT EXISTS (SELECT FROM version r WHERE (r.id, r.bucket_id) = (coalesce(v.source_id, v.id), holder.id))
-   AND NOT EXISTS (SELECT FROM version r WHERE r.id = replica_alias(holder.id, coalesce(v.source_id, v.id)));
+                    WHERE (t.link_id, t.version_id) = (l.id, v.id) AND t.action IN ('put', 'repair'));
+
+-- What is queued now.
+INSERT INTO added_transfer
+SELECT 3, id, to_jsonb(t) FROM later.replication_transfer t WHERE id IN (
+    SELECT id FROM later.replication_transfer JOIN taken_selection USING (link_id, version_id)
+     WHERE action NOT IN ('amend', 'delete')
+    UNION
+    SELECT t.id FROM later.replication_transfer t JOIN kept_version k ON k.id = t.version_id
+     WHERE (t.action = 'amend' OR k.is_new AND t.action <> 'delete') AND t.link_id IN (TABLE usable_link)
+    UNION
+    -- At a plain server, an older version that arrived late hides a newer one until that is sent again.
+    SELECT t.id FROM later.replication_transfer t JOIN edited_link l ON l.id = t.link_id
+     WHERE t.action = 'reorder' AND t.version_id IN (SELECT id FROM version) AND NOT EXISTS (
+           SELECT FROM replication_transfer o
+            WHERE (o.link_id, o.version_id, o.action) = (t.link_id, t.version_id, t.action)));
 
 INSERT INTO replication_transfer
 SELECT result.*
-  FROM (SELECT to_jsonb(t) AS content, row_number() OVER (ORDER BY t.id) AS place
-          FROM later.replication_transfer t
-         WHERE t.id IN (
-               SELECT id FROM later.replication_transfer JOIN taken_selection USING (link_id, version_id)
-                WHERE action NOT IN ('amend', 'delete')
-               UNION
-               SELECT t.id FROM later.replication_transfer t JOIN kept_version k ON k.id = t.version_id
-                WHERE (t.action = 'amend' OR k.is_new AND t.action <> 'delete') AND t.link_id IN (TABLE usable_link)
-               UNION
-               -- At a plain server, an older version that arrived late hides a newer one until that is sent again.
-               SELECT t.id FROM later.replication_transfer t JOIN edited_link l ON l.id = t.link_id
-                WHERE t.action = 'reorder' AND t.version_id IN (SELECT id FROM version) AND NOT EXISTS (
-                      SELECT FROM replication_transfer o
-                       WHERE (o.link_id, o.version_id, o.action) = (t.link_id, t.version_id, t.action))
-               UNION
-               -- A link from after the target has no older backlog, but may have taken over waiting deletes. A local
-               -- destination gets none, because what it holds after the restore is to stay.
-               SELECT t.id FROM later.replication_transfer t JOIN edited_link l ON l.id = t.link_id AND l.is_new
-                WHERE t.action = 'delete' AND l.remote_id IS NOT NULL AND NOT EXISTS (
-                      SELECT FROM version v
-                       WHERE (v.bucket_id, v.key, coalesce(v.source_id, v.id)) = (l.bucket_id, t.key, t.version_id)))
-       ) queued,
+  FROM (SELECT content, row_number() OVER (ORDER BY step, place) AS place FROM added_transfer) added,
        (SELECT coalesce(max(id), 0) AS id
           FROM (SELECT id FROM replication_transfer UNION ALL SELECT id FROM later.replication_transfer) used) last,
-       jsonb_populate_record(NULL::replication_transfer, content || jsonb_build_object('id', last.id + place)) result;
+       jsonb_build_object('size', 0, 'since', now(), 'attempts', 0, 'last_error', '', 'sent_bytes', 0, 'etag', '',
+                          'upload_id', '') defaults,
+       jsonb_populate_record(NULL::replication_transfer,
+                             defaults || content || jsonb_build_object('id', last.id + place)) result;
 
 -- A destination takes an ACL only if it is newer than its own. A version that was deleted since has no later row.
 UPDATE version v SET amended_at = coalesce(t.amended_at, queued.since)

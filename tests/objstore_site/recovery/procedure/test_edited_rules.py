@@ -12,7 +12,7 @@ from buckets.models import Bucket
 from objstore_core.django_helpers import statements
 from objstore_features.namespace.mirror import settings
 from objstore_features.namespace.models import Holding, Namespace
-from objstore_features.replication.models import Link, Resync, Transfer
+from objstore_features.replication.models import Link, Resync, Selection, Transfer
 from objstore_features.replication.transfers import backlog, resync
 from objstore_site.recovery.staging import Staged
 from tests.objstore_site.recovery.procedure.test_kept_backlog import (
@@ -244,7 +244,7 @@ def test_a_waiting_amend_does_not_stand_for_a_later_backfill(source, copy):
 
 
 @either_kind
-def test_a_later_link_deletes_nothing_that_the_restore_may_bring_back(source, copy, is_remote):
+def test_a_later_link_deletes_no_replica(source, copy, is_remote):
     bucket, arn = narrow_rule(source, is_remote)
     replicate(bucket, arn)
     put(source, bucket, "returns")
@@ -258,7 +258,7 @@ def test_a_later_link_deletes_nothing_that_the_restore_may_bring_back(source, co
     copy.restore()
 
     deletes = copy.column("SELECT key FROM replication_transfer WHERE action = 'delete'")
-    assert deletes == ["stays deleted"] * is_remote
+    assert deletes == []
 
 
 def test_the_backlog_of_rules_that_were_set_again_stays(source, copy):
@@ -314,13 +314,13 @@ def test_a_later_rule_goes_with_the_versioning_of_its_destination(source, copy):
     assert f"The replication of the bucket {bucket.bucket} stays as it is now." in said
 
 
-def make_dormant(bucket):
+def make_dormant(bucket, destination=DESTINATION):
     """As at a home that lacks what the settings need, and has a delete to pass on."""
     bucket_id = control.get(bucket.bucket).id
     dormant = {"replication": backlog.rules_of(bucket_id).dumps()}
     stop(bucket)
     Namespace.objects.create(cell="east")
-    deletes = [[DESTINATION, "erased", str(uuid4()), False]]
+    deletes = [[destination, "erased", str(uuid4()), False]]
     Holding.objects.create(
         bucket_id=bucket_id, epoch=1, dormant=dormant, replication_deletes=deletes
     )
@@ -348,6 +348,31 @@ def test_settings_that_were_dormant_at_the_target_are_not_lost(source, copy, res
     assert copy.sql(BACKLOG) == ([] if restores_access else [("erased", "delete")])
     waiting = copy.column("SELECT replication_deletes -> 0 ->> 1 FROM namespace_holding")
     assert waiting == ["erased" if restores_access else None]
+
+
+@either_kind
+@pytest.mark.parametrize("is_edited", [False, True])
+def test_what_waited_for_dormant_rules_is_sent_or_reported(source, copy, is_edited, is_remote):
+    bucket, arn = narrow_rule(source, is_remote)
+    for key in ("press/returns", "press/stays", "secret"):
+        put(source, bucket, key)
+    make_dormant(bucket, arn)
+    Selection.objects.all().delete()
+    copy.fork()
+    wake(bucket)
+    list(replication_resync(str(control.get(bucket.bucket).id), None, None))
+    Transfer.objects.filter(action="delete").delete()
+    for key in ("press/returns", "secret"):
+        erase(source, bucket, key)
+    if is_edited:
+        replicate(bucket, arn, existing_objects=True)
+
+    said = " ".join(copy.restore().kept)
+    run_passes(copy)
+
+    returned = [] if is_edited else [("press/returns", "put")]
+    assert copy.sql(BACKLOG) == [("erased", "delete"), ("press/stays", "put"), *returned]
+    assert (f"replication verify {bucket.bucket} --repair" in said) == is_edited
 
 
 def test_nothing_stays_pending_for_dormant_rules_that_were_deleted(source, copy):
