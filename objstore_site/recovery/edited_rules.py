@@ -1,7 +1,7 @@
 """The replication rules that were edited after a restore's target, and that the restore keeps.
 
-They are never applied to the restored versions anew, because somebody may have deleted or retagged
-a version before widening them. `replication_protect.sql` takes over what they did select.
+An edited rule is not applied to the restored versions, because somebody may have deleted or
+retagged one before widening it. `replication_protect.sql` takes over what it did select.
 """
 
 from __future__ import annotations

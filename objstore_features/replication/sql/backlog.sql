@@ -82,9 +82,11 @@ BEGIN
         END IF;
         RETURN;
     END IF;
-    IF links = '{}' THEN  -- its tags have changed since it was written
-        links := ARRAY(SELECT link_id FROM wanted_links(v, NULL) WHERE NOT is_tracked);
-    END IF;
+    -- Its tags may have changed since it was sent. Its status does not say where it went, but a replica's id does.
+    links := links || ARRAY(
+        SELECT link_id FROM wanted_links(v, NULL) w WHERE NOT is_tracked AND link_id <> ALL (links) AND EXISTS (
+            SELECT FROM replication_plain_replica p
+            WHERE p.link_id = w.link_id AND p.identity = coalesce(v.source_id, v.id)));
     FOREACH the_link IN ARRAY links LOOP
         IF the_link = ANY (queued) OR NOT is_plain_link(the_link) OR EXISTS (
             SELECT FROM replication_plain_replica
@@ -264,8 +266,8 @@ BEGIN
             -- Its transfer is lost, as after a rebuild by an earlier release.
             PERFORM queue_transfer(link_id, 'put', v, true) FROM replication_selection WHERE version_id = v.id;
         END IF;
-        PERFORM adopt_version(v);
     END IF;
+    PERFORM adopt_version(v);  -- also at a former home, where it was selected for links that are gone
     IF v.replication IS DISTINCT FROM 'REPLICA' AND backfill <> '{}' THEN
         SELECT * INTO v FROM version WHERE same(id, the_version);
         FOR the_link IN SELECT link_id FROM wanted_links(v, v.tags)

@@ -42,7 +42,8 @@ INSERT INTO added_transfer
 SELECT 1, place, jsonb_build_object('link_id', l.id, 'action', 'delete', 'key', one -> 1, 'version_id', one -> 2,
                                     'is_marker', one -> 3)
   FROM dormant_at_target o, jsonb_array_elements(o.replication_deletes) WITH ORDINALITY waiting (one, place), edited_link l
- WHERE (l.bucket_id, l.destination) = (o.bucket_id, one ->> 0);
+ WHERE (l.bucket_id, l.destination) = (o.bucket_id, one ->> 0) AND NOT EXISTS (
+       SELECT FROM version v WHERE (v.bucket_id, v.key, coalesce(v.source_id, v.id)) = (l.bucket_id, one ->> 1, (one ->> 2)::uuid));
 
 -- A local destination goes back too, so it may lose replicas that it has now. A key's oldest version is sent first.
 INSERT INTO added_transfer

@@ -12,12 +12,13 @@ from buckets.models import Bucket
 from objstore_core.django_helpers import statements
 from objstore_features.namespace.mirror import settings
 from objstore_features.namespace.models import Holding, Namespace
-from objstore_features.replication.models import Link, Resync, Selection, Transfer
+from objstore_features.replication.models import Link, Resync, Transfer
 from objstore_features.replication.transfers import backlog, resync
 from objstore_site.recovery.staging import Staged
 from tests.objstore_site.recovery.procedure.test_kept_backlog import (
     BACKLOG,
     DESTINATION,
+    SELECTED,
     deliver,
     destinations,
     put,
@@ -357,7 +358,6 @@ def test_what_waited_for_dormant_rules_is_sent_or_reported(source, copy, is_edit
     for key in ("press/returns", "press/stays", "secret"):
         put(source, bucket, key)
     make_dormant(bucket, arn)
-    Selection.objects.all().delete()
     copy.fork()
     wake(bucket)
     list(replication_resync(str(control.get(bucket.bucket).id), None, None))
@@ -373,6 +373,26 @@ def test_what_waited_for_dormant_rules_is_sent_or_reported(source, copy, is_edit
     returned = [] if is_edited else [("press/returns", "put")]
     assert copy.sql(BACKLOG) == [("erased", "delete"), ("press/stays", "put"), *returned]
     assert (f"replication verify {bucket.bucket} --repair" in said) == is_edited
+
+
+def test_a_dormant_tag_rule_gets_nothing_that_waited_for_a_removed_rule(source, copy):
+    public = f"arn:aws:s3:::{source.bucket('Enabled').bucket}"
+    replicate(bucket := source.bucket("Enabled"), DESTINATION, public)
+    set_rules(bucket, {}, tag_rule := {"destination": public, "tags": {"class": "public"}})
+    for key in ("sent", "waiting"):
+        put(source, bucket, key)
+    deliver("sent")
+    make_dormant(bucket)
+    copy.fork()
+    wake(bucket)
+    set_rules(bucket, tag_rule)
+    Link.objects.filter(destination=DESTINATION).delete()
+
+    copy.restore()
+    run_passes(copy)
+
+    assert destinations(copy) == [public]
+    assert (copy.sql(BACKLOG), copy.sql(SELECTED)) == ([], [])
 
 
 def test_nothing_stays_pending_for_dormant_rules_that_were_deleted(source, copy):
