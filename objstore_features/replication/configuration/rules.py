@@ -15,6 +15,7 @@ from objects.engine import bucket_changes
 from objects.metadata.found import Found
 from objects.store import Store
 from objects.values.client import Client
+from objstore_core.base import clock
 from objstore_core.base.errors import InvalidArgument, InvalidRequest
 from objstore_core.tenants.delegation import Delegation
 from objstore_core.tenants.iam import delegating
@@ -84,7 +85,8 @@ def _replace(
             run_as = _delegation(found.caller, client, bucket, rules.role)
             _check(run_as, bucket, rules)
             backlog.start()
-            bucket_changes.configure(found, replace(rules, run_as=run_as))
+            scopes = rules.scopes_after(before, int(clock.timestamp()))
+            bucket_changes.configure(found, replace(rules, run_as=run_as, scopes=scopes))
         wanted = rules.destinations if rules else set()
         present = Link.objects.filter(bucket_id=bucket.id)
         removed, _ = present.exclude(destination__in=wanted).delete()

@@ -60,15 +60,33 @@ CREATE OR REPLACE FUNCTION is_plain_link(the_link uuid) RETURNS boolean LANGUAGE
                    WHERE l.id = the_link AND NOT r.is_objstore)
 $$;
 
--- Infer the selections of a version that an earlier release handled, which recorded only one status for all links.
+-- The links for which a filter that matches the version applied when it was written (replication_scopes.py).
+-- Its id begins with a time too, which is the later one for an imported version.
+CREATE OR REPLACE FUNCTION links_in_scope(v version) RETURNS SETOF uuid LANGUAGE sql STABLE AS $$
+    SELECT l.id
+    FROM (SELECT body::jsonb -> 'scopes' AS scopes FROM bucket_document
+          WHERE bucket_id = v.bucket_id AND kind = 'replication' OFFSET 0) d, replication_link l
+    WHERE l.bucket_id = v.bucket_id AND (d.scopes IS NULL OR EXISTS (
+        SELECT FROM jsonb_to_recordset(d.scopes) s (destination text, prefix text, tags jsonb, since bigint, until bigint),
+                    unnest(ARRAY[floor(extract(epoch FROM v.last_modified))::bigint,
+                                 ('x' || left(replace(v.id::text, '-', ''), 12))::bit(48)::bigint / 1000]) written
+        WHERE s.destination = l.destination AND starts_with(v.key, s.prefix) AND v.tags @> s.tags
+          AND written BETWEEN coalesce(s.since, written) AND coalesce(s.until, written)))
+$$;
+
+-- Infer the selections of a version that an earlier release or another cell handled. It has one status for all links.
 CREATE OR REPLACE FUNCTION adopt_version(v version) RETURNS void LANGUAGE plpgsql AS $$
 DECLARE
     queued uuid[];
+    in_scope uuid[];
     links uuid[];
     the_link uuid;
 BEGIN
-    IF v.replication = 'REPLICA' OR EXISTS (SELECT FROM replication_selection WHERE version_id = v.id)
-       OR NOT EXISTS (SELECT FROM replication_link WHERE bucket_id = v.bucket_id AND NOT is_tracked) THEN
+    IF v.replication = 'REPLICA'
+       OR NOT EXISTS (SELECT FROM replication_link WHERE bucket_id = v.bucket_id AND NOT is_tracked)
+       -- At a former home, it still has selections for links that are gone.
+       OR EXISTS (SELECT FROM replication_selection s WHERE s.version_id = v.id
+                     AND EXISTS (SELECT FROM replication_link l WHERE l.id = s.link_id OFFSET 0)) THEN
         RETURN;
     END IF;
     queued := ARRAY(SELECT link_id FROM replication_transfer WHERE version_id = v.id AND action <> 'delete');
@@ -81,6 +99,11 @@ BEGIN
             PERFORM revise_version(v, jsonb_build_object('headers', lifecycle_marker_headers()));
         END IF;
         RETURN;
+    END IF;
+    -- A destination that was added later has no claim to it. If it waits, though, some destination has.
+    in_scope := ARRAY(SELECT links_in_scope(v));
+    IF v.replication = 'COMPLETED' OR links && (queued || in_scope) THEN
+        links := ARRAY(SELECT id FROM unnest(links) id WHERE id = ANY (queued || in_scope));
     END IF;
     -- Its tags may have changed since it was sent. Its status does not say where it went, but a replica's id does.
     links := links || ARRAY(
@@ -267,7 +290,7 @@ BEGIN
             PERFORM queue_transfer(link_id, 'put', v, true) FROM replication_selection WHERE version_id = v.id;
         END IF;
     END IF;
-    PERFORM adopt_version(v);  -- also at a former home, where it was selected for links that are gone
+    PERFORM adopt_version(v);
     IF v.replication IS DISTINCT FROM 'REPLICA' AND backfill <> '{}' THEN
         SELECT * INTO v FROM version WHERE same(id, the_version);
         FOR the_link IN SELECT link_id FROM wanted_links(v, v.tags)

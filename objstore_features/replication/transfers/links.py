@@ -3,6 +3,7 @@
 from __future__ import annotations
 
 from collections.abc import Iterable
+from dataclasses import replace
 from datetime import datetime
 from typing import Any
 from uuid import UUID
@@ -10,8 +11,9 @@ from uuid import UUID
 from django.db import transaction
 from django.db.models import Count, F, Min, Q, QuerySet, Sum
 
-from buckets import directory
+from buckets import control, directory
 from buckets.configuration.replication import ReplicationConfiguration, parse_destination
+from buckets.configuration.replication_scopes import with_older_versions
 from buckets.models import ENABLED
 from buckets.values import BucketView
 from objstore_core.base import clock
@@ -74,6 +76,8 @@ def verify(
     # A worker of an earlier release does not know this mode, and so repairs nothing.
     mode += f"@{int(since.timestamp())}" if since else ""
     with transaction.atomic():
+        if repair and everything and not (user_id or since):
+            _include_older_versions(link, actor)
         subject = f"{link.id}:{mode}{':all' if everything else ''}"
         subject += f":{user_id}" if user_id else ""
         enqueue(REPLICATION_VERIFY, subject)
@@ -87,6 +91,16 @@ def verify(
             tenant_id=link.bucket.tenant_id,
         )
         return Job.objects.get(family=REPLICATION_VERIFY.name, key=subject)
+
+
+def _include_older_versions(link: Link, actor: str) -> None:
+    with control.locked(link.bucket_id):
+        rules = backlog.rules_of(link.bucket_id)
+        if rules is None or rules.scopes is None:
+            return
+        if (scopes := with_older_versions(rules.scopes, link.destination)) != rules.scopes:
+            body = replace(rules, scopes=scopes).dumps()
+            control.put_document(link.bucket_id, rules.KIND, body, actor=actor)
 
 
 def status(link: Link) -> dict[str, Any]:

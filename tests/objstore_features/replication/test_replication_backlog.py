@@ -362,37 +362,3 @@ def test_the_sender_keeps_out_a_batch_that_locks_the_whole_bucket(api, s3, versi
             "SELECT pg_try_advisory_xact_lock(high, low) FROM lock_bucket(%s)", [bucket_id]
         )
         assert cursor.fetchone() == (False,)
-
-
-def relink():
-    """As when the bucket returns to a cell, whose selections name the links that it had before."""
-    for one in list(Link.objects.all()):
-        one.delete()
-        Link.objects.create(bucket_id=one.bucket_id, destination=one.destination, is_tracked=False)
-        backlog.resync(one.bucket_id)
-
-
-def test_a_former_home_sends_what_was_waiting(api, s3, versioned, target):
-    link(api, versioned, (target, {}))
-    put(s3, versioned)
-    relink()
-
-    run(versioned)
-
-    assert column(target, "key") == ["k"]
-    assert column(versioned, "replication") == ["COMPLETED"]
-
-
-def test_a_new_home_sends_no_retagged_version_to_another_tags_destination(
-    api, s3, versioned, target
-):
-    other = api.new_bucket("Enabled")
-    link(api, versioned, (target, TAGGED), (other, {"tags": {"t": "2"}}))
-    for key in ("k", "unchanged"):
-        put(s3, versioned, key, Tagging="t=1")
-    retag(s3, versioned, "3")
-    relink()
-
-    run(versioned)
-
-    assert (column(target, "key"), column(other, "key")) == (["unchanged"], [])

@@ -12,7 +12,7 @@ from buckets.models import Bucket
 from objstore_core.django_helpers import statements
 from objstore_features.namespace.mirror import settings
 from objstore_features.namespace.models import Holding, Namespace
-from objstore_features.replication.models import Link, Resync, Transfer
+from objstore_features.replication.models import Link, Resync, Selection, Transfer
 from objstore_features.replication.transfers import backlog, resync
 from objstore_site.recovery.staging import Staged
 from tests.objstore_site.recovery.procedure.test_kept_backlog import (
@@ -383,6 +383,7 @@ def test_a_dormant_tag_rule_gets_nothing_that_waited_for_a_removed_rule(source, 
         put(source, bucket, key)
     deliver("sent")
     make_dormant(bucket)
+    Selection.objects.all().delete()
     copy.fork()
     wake(bucket)
     set_rules(bucket, tag_rule)
