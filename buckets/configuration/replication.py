@@ -184,7 +184,7 @@ class ReplicationConfiguration(Document):
         if before is not None and earlier is None:
             earlier = before._enabled_scopes(None)
         wanted = self._enabled_scopes(now)
-        return replication_scopes.after_edit(earlier or (), wanted, self.destinations, now)
+        return replication_scopes.after_edit(earlier or (), wanted, now)
 
     def _enabled_scopes(self, since: int | None) -> list[Scope]:
         return [

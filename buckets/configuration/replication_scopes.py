@@ -6,10 +6,11 @@ to tell which destinations that status is about (`adopt_version` in replication'
 
 from __future__ import annotations
 
-from collections.abc import Collection, Iterable, Sequence
+from collections.abc import Iterable, Sequence
 from dataclasses import dataclass, replace
 
-MAX_ENDED = 1000
+# A commit may parse the whole document.
+MAX_ENDED = 100
 
 
 @dataclass(frozen=True)
@@ -29,16 +30,12 @@ class Scope:
         return self.destination, self.prefix, tuple(sorted(self.tags.items()))
 
 
-def after_edit(
-    earlier: Iterable[Scope], wanted: Sequence[Scope], destinations: Collection[str], now: int
-) -> list[Scope]:
-    """`wanted` has a scope for each enabled rule, and `destinations` are those of all rules."""
+def after_edit(earlier: Iterable[Scope], wanted: Sequence[Scope], now: int) -> list[Scope]:
+    """`wanted` has a scope for each enabled rule."""
     current = {one.filter: one for one in wanted}
     current |= {one.filter: one for one in wanted if one.since is None}
     ended = []
     for scope in earlier:
-        if scope.destination not in destinations:
-            continue
         if scope.until is not None:
             ended.append(scope)
         elif scope.filter not in current:
@@ -48,9 +45,13 @@ def after_edit(
     return [*ended[-MAX_ENDED:], *current.values()]
 
 
-def with_older_versions(scopes: Iterable[Scope], destination: str) -> list[Scope]:
-    """For a repair that sends a destination all versions that its rules match."""
+def with_older_versions(
+    scopes: Iterable[Scope], destination: str, since: int | None = None
+) -> list[Scope]:
+    """For a destination that is sent existing versions: all, or those written since a time."""
     return [
-        replace(one, since=None) if (one.destination, one.until) == (destination, None) else one
+        replace(one, since=since)
+        if (one.destination, one.until) == (destination, None) and (since or 0) < (one.since or 0)
+        else one
         for one in scopes
     ]

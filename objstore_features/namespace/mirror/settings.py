@@ -34,7 +34,7 @@ from objstore_features.namespace.directory import arns
 from objstore_features.namespace.models import Holding
 from objstore_features.replication.models import Link, Remote, Transfer
 from objstore_features.replication.peers import claims
-from objstore_features.replication.transfers import backlog, links, table_files
+from objstore_features.replication.transfers import backlog, links
 
 Settings = dict[str, Any]
 
@@ -239,5 +239,4 @@ def _link(bucket: Bucket, rules: ReplicationConfiguration) -> None:
     for arn in sorted(rules.destinations):
         fields = {"remote": links.remote_of(view, arn), "is_tracked": False}
         claims.check(Link.objects.create(bucket=bucket, destination=arn, **fields))
-    # A catalog's destinations also get the files of its tables that are older than their rules.
-    backlog.resync(bucket.id, table_files.destinations(view, rules))
+    backlog.resync(bucket.id)

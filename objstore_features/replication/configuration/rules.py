@@ -7,6 +7,7 @@ from collections.abc import Callable
 from dataclasses import replace
 
 from buckets.configuration.replication import ReplicationConfiguration, ReplicationRule
+from buckets.configuration.replication_scopes import with_older_versions
 from buckets.models import ENABLED
 from buckets.values import BucketView
 from objects.access import authorization
@@ -15,8 +16,8 @@ from objects.engine import bucket_changes
 from objects.metadata.found import Found
 from objects.store import Store
 from objects.values.client import Client
-from objstore_core.base import clock
 from objstore_core.base.errors import InvalidArgument, InvalidRequest
+from objstore_core.django_helpers import statements
 from objstore_core.tenants.delegation import Delegation
 from objstore_core.tenants.iam import delegating
 from objstore_core.tenants.iam.actors import connection_keys
@@ -85,7 +86,11 @@ def _replace(
             run_as = _delegation(found.caller, client, bucket, rules.role)
             _check(run_as, bucket, rules)
             backlog.start()
-            scopes = rules.scopes_after(before, int(clock.timestamp()))
+            # The database's clock also dates the versions.
+            now = statements.one("SELECT clock_timestamp()")
+            scopes = rules.scopes_after(before, int(now.timestamp()))
+            for arn in table_files.destinations(bucket, rules):
+                scopes = with_older_versions(scopes, arn)
             bucket_changes.configure(found, replace(rules, run_as=run_as, scopes=scopes))
         wanted = rules.destinations if rules else set()
         present = Link.objects.filter(bucket_id=bucket.id)

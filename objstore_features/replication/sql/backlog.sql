@@ -70,7 +70,8 @@ CREATE OR REPLACE FUNCTION links_in_scope(v version) RETURNS SETOF uuid LANGUAGE
         SELECT FROM jsonb_to_recordset(d.scopes) s (destination text, prefix text, tags jsonb, since bigint, until bigint),
                     unnest(ARRAY[floor(extract(epoch FROM v.last_modified))::bigint,
                                  ('x' || left(replace(v.id::text, '-', ''), 12))::bit(48)::bigint / 1000]) written
-        WHERE s.destination = l.destination AND starts_with(v.key, s.prefix) AND v.tags @> s.tags
+        WHERE s.destination = l.destination AND starts_with(v.key, s.prefix)
+          AND (v.tags @> s.tags OR v.amended_at IS NOT NULL)  -- it may have had other tags then
           AND written BETWEEN coalesce(s.since, written) AND coalesce(s.until, written)))
 $$;
 

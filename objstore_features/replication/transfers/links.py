@@ -76,8 +76,8 @@ def verify(
     # A worker of an earlier release does not know this mode, and so repairs nothing.
     mode += f"@{int(since.timestamp())}" if since else ""
     with transaction.atomic():
-        if repair and everything and not (user_id or since):
-            _include_older_versions(link, actor)
+        if repair and everything and user_id is None:
+            _include_older_versions(link, int(since.timestamp()) if since else None, actor)
         subject = f"{link.id}:{mode}{':all' if everything else ''}"
         subject += f":{user_id}" if user_id else ""
         enqueue(REPLICATION_VERIFY, subject)
@@ -93,12 +93,12 @@ def verify(
         return Job.objects.get(family=REPLICATION_VERIFY.name, key=subject)
 
 
-def _include_older_versions(link: Link, actor: str) -> None:
+def _include_older_versions(link: Link, since: int | None, actor: str) -> None:
     with control.locked(link.bucket_id):
         rules = backlog.rules_of(link.bucket_id)
         if rules is None or rules.scopes is None:
             return
-        if (scopes := with_older_versions(rules.scopes, link.destination)) != rules.scopes:
+        if (scopes := with_older_versions(rules.scopes, link.destination, since)) != rules.scopes:
             body = replace(rules, scopes=scopes).dumps()
             control.put_document(link.bucket_id, rules.KIND, body, actor=actor)
 

@@ -2,6 +2,7 @@
 
 import json
 from dataclasses import replace
+from datetime import UTC, datetime
 
 import pytest
 
@@ -102,11 +103,26 @@ def test_a_later_rule_gets_no_older_version(api, s3, versioned, targets, edit):
     assert column(targets[1], "key") == (["press/waiting"] if narrow else [])
 
 
-def test_older_versions_that_a_repair_sent_stay_selected(api, s3, versioned, targets):
+def test_a_version_that_is_retagged_for_a_later_rule_is_still_sent(api, s3, versioned, targets):
+    rules = [(targets[0], {}), (targets[1], TAGGED)]
+    link(api, versioned, *rules)
+    put(s3, versioned, Tagging="t=1")
+    link(api, versioned, *rules, (targets[1], {"tags": {"t": "2"}}))
+    postpone_last_edit(versioned)
+    retag(s3, versioned, "2")
+    relink()
+
+    run(versioned)
+
+    assert [column(one, "key") for one in targets] == [["k"], ["k"]]
+
+
+@pytest.mark.parametrize("since", [None, datetime(2020, 1, 1, tzinfo=UTC)])
+def test_older_versions_that_a_repair_sent_stay_selected(api, s3, versioned, targets, since):
     put(s3, versioned, "old")
     link(api, versioned, (targets[0], {}))
     postpone_last_edit(versioned)
-    repair(versioned, everything=True)
+    repair(versioned, everything=True, since=since)
     relink()
 
     run(versioned)
