@@ -42,7 +42,11 @@ def after_edit(earlier: Iterable[Scope], wanted: Sequence[Scope], now: int) -> l
             ended.append(replace(scope, until=now))
         elif current[scope.filter].since is not None:
             current[scope.filter] = scope
-    return [*ended[-MAX_ENDED:], *current.values()]
+    scopes = [*ended[-MAX_ENDED:], *current.values()]
+    # The present filters stand in for those that are forgotten.
+    for scope in ended[:-MAX_ENDED]:
+        scopes = with_older_versions(scopes, scope.destination, scope.since)
+    return scopes
 
 
 def with_older_versions(

@@ -55,7 +55,7 @@ from objstore_features.namespace.mirror.items import Row
 from objstore_features.namespace.mirror.settings import Settings
 from objstore_features.namespace.models import Holding, Mirror, PendingItem
 from objstore_features.namespace.transport import calls
-from objstore_features.replication.transfers import backlog
+from objstore_features.replication.models import Resync
 
 BATCH_ITEMS = 200
 BATCH_BYTES = 256 << 20
@@ -384,8 +384,9 @@ class Sender:
             exported["ties"] += ties.of_standby(bucket, self.cell, uses.get("containers", ()))
         if len(exported["replication_deletes"]) >= settings.MAX_DELETES:
             exported["ties"].append(f"{settings.MAX_DELETES} or more deletes wait for replication")
-        if backlog.backfill_blocks_cell_change(bucket.id):
-            exported["ties"].append("replication has not queued all existing objects yet")
+        # Another cell could not tell which versions this backfill has yet to send.
+        if Resync.objects.filter(bucket=bucket).exclude(backfill=[]).exists():
+            exported["ties"].append("its replication_resync job is still queueing existing objects")
         if self._is_blocked():
             exported["ties"].append(replicas.BLOCKED)
         return exported

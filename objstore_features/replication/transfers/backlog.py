@@ -68,19 +68,6 @@ def rules_of(bucket_id: UUID) -> ReplicationConfiguration | None:
     return None if row is None else ReplicationConfiguration.loads(row.body)
 
 
-def backfill_blocks_cell_change(bucket_id: UUID) -> bool:
-    """Whether a backfill is unfinished that another cell could not complete.
-
-    That cell would take what has reached another destination for having reached this one.
-    """
-    if not Resync.objects.filter(bucket_id=bucket_id).exclude(backfill=[]).exists():
-        return False
-    rules = rules_of(bucket_id)
-    if rules is None:
-        return False
-    return len(rules.destinations | {one.destination for one in rules.scopes or ()}) > 1
-
-
 @transaction.atomic
 def fill() -> tuple[int, bool]:
     """Read the change feed: how many transfers it added, and whether more changes wait.

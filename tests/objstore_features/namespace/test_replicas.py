@@ -2,13 +2,12 @@
 
 import pytest
 
-from buckets.configuration.replication import ReplicationConfiguration, ReplicationRule
 from objects.models import Version
 from objstore_core.base import clock
 from objstore_core.base.errors import InvalidBucketState, OperationNotImplemented
 from objstore_core.base.names import new_id
 from objstore_features.namespace import membership, placing
-from objstore_features.namespace.mirror import replicas, settings
+from objstore_features.namespace.mirror import replicas
 from objstore_features.namespace.mirror.sender import Sender
 from objstore_features.namespace.models import Holding, Mirror, PendingItem
 from objstore_features.namespace.transport import calls
@@ -124,13 +123,10 @@ def test_a_cell_names_another_bucket_but_not_its_copy_of_the_same_one(photos):
     assert replicas.find_other_bucket(str(photos.id), ids) is None
 
 
-@pytest.mark.parametrize("names", [["new"], ["new", "old"]])
-@pytest.mark.parametrize("backfill", [[], ["arn:aws:s3:::new"]])
-def test_a_backfill_of_one_of_several_destinations_is_an_obstacle(photos, west, backfill, names):
+@pytest.mark.parametrize("backfill", [[], ["arn:aws:s3:::backup"]])
+def test_an_unfinished_backfill_is_an_obstacle(photos, west, backfill):
     placing.set_standby("photos", "west", "operator", ignore_ties=True)
     sender = Sender(membership.require(), Mirror.objects.get(), "west", merges=False)
-    rules = [ReplicationRule(destination=f"arn:aws:s3:::{name}") for name in names]
-    settings.put_document(photos, "replication", ReplicationConfiguration(rules).dumps())
     backlog.resync(photos.id, backfill)
 
-    assert len(sender.export_settings()["ties"]) == (bool(backfill) and "old" in names)
+    assert len(sender.export_settings()["ties"]) == len(backfill)

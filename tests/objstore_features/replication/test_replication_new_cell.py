@@ -159,10 +159,10 @@ def test_rules_without_scopes_have_always_applied():
     ]
 
 
-def test_only_the_last_scopes_that_ended_are_kept():
-    ended = [Scope(ARN, "", {}, n, n) for n in range(MAX_ENDED)]
+def test_the_present_filters_stand_in_for_scopes_that_are_forgotten():
+    ended = [Scope(ARN, "", {}, n, n) for n in range(7, 7 + MAX_ENDED)]
     rules = replace(edited(None, 0, {}), scopes=[*ended, Scope(ARN, "a/", {}, 5000)])
 
     scopes = edited(rules, 6000, {}).scopes
 
-    assert scopes == [*ended[1:], Scope(ARN, "a/", {}, 5000, 6000), Scope(ARN, "", {}, 6000)]
+    assert scopes == [*ended[1:], Scope(ARN, "a/", {}, 5000, 6000), Scope(ARN, "", {}, 7)]
