@@ -8,8 +8,9 @@ from __future__ import annotations
 
 from collections.abc import Iterable, Sequence
 from dataclasses import dataclass, replace
+from itertools import takewhile
 
-# A commit may parse the whole document.
+# A commit may parse the whole document, so older scopes are merged into one for each destination.
 MAX_ENDED = 100
 
 
@@ -42,11 +43,22 @@ def after_edit(earlier: Iterable[Scope], wanted: Sequence[Scope], now: int) -> l
             ended.append(replace(scope, until=now))
         elif current[scope.filter].since is not None:
             current[scope.filter] = scope
-    scopes = [*ended[-MAX_ENDED:], *current.values()]
-    # The present filters stand in for those that are forgotten.
+    oldest: dict[str, Scope] = {}
     for scope in ended[:-MAX_ENDED]:
-        scopes = with_older_versions(scopes, scope.destination, scope.since)
-    return scopes
+        oldest[scope.destination] = _covering(oldest.get(scope.destination, scope), scope)
+    return [*oldest.values(), *ended[-MAX_ENDED:], *current.values()]
+
+
+def _covering(one: Scope, other: Scope) -> Scope:
+    """One scope for two of a destination that have ended."""
+    characters = zip(one.prefix, other.prefix, strict=False)
+    return Scope(
+        one.destination,
+        "".join(ours for ours, _ in takewhile(lambda pair: pair[0] == pair[1], characters)),
+        dict(sorted(one.tags.items() & other.tags.items())),
+        min(one.since, other.since) if one.since and other.since else None,
+        max(one.until or 0, other.until or 0),
+    )
 
 
 def with_older_versions(

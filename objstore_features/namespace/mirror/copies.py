@@ -29,6 +29,9 @@ from objstore_features.namespace.transport.calls import operation
 
 # Cells that state none have the first version of docs/formats/namespace.md.
 PROTOCOL = 2
+# Another cell could not tell which versions a backfill has yet to send. A copy keeps this obstacle
+# after the job's end, until its home has sent it the statuses that the job set.
+BACKFILL = "the replication_resync job is queueing its existing objects"
 _FOLLOWERS = (INCOMING, STANDBY)
 
 
@@ -72,7 +75,13 @@ def begin_mirroring(
             holding.update(epoch=epoch, ticket=ticket, home=home, home_standby=standby)
             settings.apply(bucket, bucket_settings)
             incarnation, missing = _incarnation(bucket_id), check_settings(bucket_settings)
-            holding.update(lacks=describe_lacks(missing, bucket_settings.get("ties", ())))
+            ties = bucket_settings.get("ties", [])
+            awaits_backfill = (
+                BACKFILL not in ties
+                and not bucket_settings.get("has_sent_backfill", True)
+                and holding.filter(lacks__contains=BACKFILL).exists()
+            )
+            holding.update(lacks=describe_lacks(missing, ties + [BACKFILL] * awaits_backfill))
             if bucket_settings.get("compared") == incarnation:
                 holding.update(went_back=False)
             # It must not serve what its home refuses.
@@ -83,6 +92,7 @@ def begin_mirroring(
         "ticket": ticket,
         "incarnation": incarnation,
         "missing": missing,
+        "awaits_backfill": awaits_backfill,
         "is_withheld": is_withheld,
         "is_standby": role == STANDBY and not is_withheld,
     }

@@ -203,9 +203,12 @@ def _move(here: Membership, mirror: Mirror, fence_s: float) -> Iterator[None]:
 
 def _send_all(sender: Sender) -> Iterator[None]:
     sender.begin()
+    sends_backfill = sender.awaits_backfill and tracking.catch_up(_CATCH_UP_S)
     yield from comparison.steps(sender)
     if (failed := sender.pending.exclude(last_error="").order_by("id").first()) is not None:
         raise InvalidBucketState(f"{failed.key!r} cannot be sent: {failed.last_error}")
+    if sends_backfill:
+        sender.begin(has_sent_backfill=True)
 
 
 def _require_settings(sender: Sender) -> None:
@@ -269,7 +272,8 @@ def _send_the_rest(sender: Sender, deadline: float) -> None:
             # The last settings, and proof that the copy is still the same one.
             sender.begin(is_final=True)
             _require_settings(sender)
-            return
+            if not backlog.exists():  # a backfill may just have ended
+                return
         else:
             time.sleep(0.05)
     if backlog.exists():

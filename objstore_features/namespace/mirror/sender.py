@@ -98,6 +98,8 @@ class Sender:
         # What the other cell says of itself and its copy.
         self.features: set[str] = set()
         self.protocol, self.is_standby, self.is_withheld = 1, False, False
+        # Whether it may still lack the results of a backfill that has ended.
+        self.awaits_backfill = False
         self._broken: StoreError | None = None
         # By key, the null versions that the other cell has, and this one lacks.
         self._unmatched: dict[str, str] = {}
@@ -115,13 +117,13 @@ class Sender:
             self.here, self.cell, operation.__name__, timeout_s=timeout_s, **arguments
         )
 
-    def begin(self, *, is_final: bool = False) -> None:
+    def begin(self, *, is_final: bool = False, has_sent_backfill: bool = False) -> None:
         """Send the settings, and take the ticket. A copy that may have lost data is compared."""
         changed = list(self.pending.filter(kind=PendingItem.SETTINGS))
         if self.merges:
             answer = self.call(copies.begin_merging, bucket_id=self.mirror.bucket_id)
         else:
-            answer = self._begin_mirroring(is_final)
+            answer = self._begin_mirroring(is_final, has_sent_backfill)
         self.target["ticket"], self.missing = answer["ticket"], answer["missing"]
         self.features, self.protocol = features_of(answer), answer.get("protocol", 1)
         self._finish(changed)
@@ -384,14 +386,13 @@ class Sender:
             exported["ties"] += ties.of_standby(bucket, self.cell, uses.get("containers", ()))
         if len(exported["replication_deletes"]) >= settings.MAX_DELETES:
             exported["ties"].append(f"{settings.MAX_DELETES} or more deletes wait for replication")
-        # Another cell could not tell which versions this backfill has yet to send.
         if Resync.objects.filter(bucket=bucket).exclude(backfill=[]).exists():
-            exported["ties"].append("its replication_resync job is still queueing existing objects")
+            exported["ties"].append(copies.BACKFILL)
         if self._is_blocked():
             exported["ties"].append(replicas.BLOCKED)
         return exported
 
-    def _begin_mirroring(self, is_final: bool) -> Any:
+    def _begin_mirroring(self, is_final: bool, has_sent_backfill: bool) -> Any:
         mirror, rows = self.mirror, Mirror.objects.filter(pk=self.mirror.pk)
         home = {"home": self.here.cell, "epoch": mirrors.epoch_of(mirror.bucket_id)}
         if rows.filter(went_back=True).exists():
@@ -399,6 +400,7 @@ class Sender:
             rows.update(went_back=False, **tracking.comparing_again())
         standby, exported = mirrors.standby_of(mirror.bucket_id), self.export_settings()
         exported["ignores_ties"] = standby is not None and standby.ignores_ties
+        exported["has_sent_backfill"] = has_sent_backfill
         if is_final and (compared := rows.filter(scan__isnull=True).first()):
             exported["compared"] = compared.peer_incarnation
         answer = self.call(
@@ -407,7 +409,9 @@ class Sender:
             standby=standby.cell if standby else "",
             bucket_settings=exported,
         )
-        self.ties, self.is_withheld = exported["ties"], answer.get("is_withheld", False)
+        self.awaits_backfill = answer.get("awaits_backfill", False)
+        self.ties = exported["ties"] + [copies.BACKFILL] * self.awaits_backfill
+        self.is_withheld = answer.get("is_withheld", False)
         self.is_standby = answer.get("is_standby", True)
         if standby == mirror:
             sent = settings_merge.digests(exported)

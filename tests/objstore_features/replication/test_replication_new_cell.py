@@ -159,10 +159,14 @@ def test_rules_without_scopes_have_always_applied():
     ]
 
 
-def test_the_present_filters_stand_in_for_scopes_that_are_forgotten():
-    ended = [Scope(ARN, "", {}, n, n) for n in range(7, 7 + MAX_ENDED)]
-    rules = replace(edited(None, 0, {}), scopes=[*ended, Scope(ARN, "a/", {}, 5000)])
+def test_the_oldest_scopes_that_ended_are_merged():
+    rules = edited(None, 10, {"prefix": "old/a"})
+    rules = edited(rules, 20, {"prefix": "old/b", "tags": {"t": "1"}})
+    rules = edited(rules, 30, *({"prefix": f"{n}/"} for n in range(MAX_ENDED)))
 
-    scopes = edited(rules, 6000, {}).scopes
+    scopes = edited(rules, 40, {"enabled": False}).scopes
 
-    assert scopes == [*ended[1:], Scope(ARN, "a/", {}, 5000, 6000), Scope(ARN, "", {}, 7)]
+    assert scopes == [
+        Scope(ARN, "old/", {}, 10, 30),
+        *(Scope(ARN, f"{n}/", {}, 30, 40) for n in range(MAX_ENDED)),
+    ]

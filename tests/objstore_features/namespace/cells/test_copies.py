@@ -211,6 +211,41 @@ def test_a_standby_is_incomplete_while_a_later_replica_blocks_a_version(east, we
     west.wait(lambda: fail_over(west, east, bucket, dry_run=True)["buckets"], "a complete standby")
 
 
+@pytest.mark.extended
+def test_a_standby_is_incomplete_until_it_has_the_results_of_a_backfill(east, west):
+    bucket, target = protected(west, east), west.bucket(versioned=True)
+    remote, access = f"far-{secrets.token_hex(3)}", west.store.access
+    keys = {"access_key": access.access_key, "secret_key": access.secret_key}
+    for cell in (east, west):
+        cell.rest("POST", "remotes", json={"name": remote, "endpoint": west.endpoint, **keys})
+    put(west, bucket, "old")
+    wait_for_standby(bucket, west, east)
+    rule = {"destination": f"arn:objstore:s3:{remote}::{target}", "existing_objects": True}
+    status = f"SELECT replication FROM version WHERE {OF_BUCKET}"
+
+    def is_complete():
+        return bool(fail_over(west, east, bucket, dry_run=True)["buckets"])
+
+    with psycopg.connect(east.store.database_url) as holding_up:
+        holding_up.execute(f"{status} FOR UPDATE", [bucket])
+        west.store.manage("jobs", "pause", "--family", "replication_resync")
+        try:
+            west.rest("PUT", f"buckets/{bucket}/replication", json={"rules": [rule]})
+            west.wait(lambda: not is_complete(), "the obstacle")
+        finally:
+            west.store.manage("jobs", "resume", "--family", "replication_resync")
+        west.wait(lambda: read(west.s3, target, "old") == b"data", "the replica")
+        blocked = "SELECT FROM pg_stat_activity WHERE %s = ANY (pg_blocking_pids(pid))"
+        east.wait(lambda: east.sql(blocked, holding_up.info.backend_pid), "the status")
+        assert east.sql(f"SELECT lacks <> '' FROM namespace_holding WHERE {OF_BUCKET}", bucket) == [
+            (True,)
+        ]
+    west.wait(is_complete, "a complete standby")
+
+    assert east.sql(status, bucket) != [(None,)]
+    west.s3.delete_bucket_replication(Bucket=bucket)
+
+
 def test_lag_counts_a_write_that_an_open_transaction_keeps_out_of_the_queue(east, west):
     bucket = protected(west, east)
     # The bucket's first settings may still be in the change feed, and would count as lag too.
