@@ -203,11 +203,13 @@ def _move(here: Membership, mirror: Mirror, fence_s: float) -> Iterator[None]:
 
 def _send_all(sender: Sender) -> Iterator[None]:
     sender.begin()
-    sends_backfill = sender.awaits_backfill and tracking.catch_up(_CATCH_UP_S)
-    yield from comparison.steps(sender)
-    if (failed := sender.pending.exclude(last_error="").order_by("id").first()) is not None:
-        raise InvalidBucketState(f"{failed.key!r} cannot be sent: {failed.last_error}")
-    if sends_backfill:
+    while True:
+        sends_backfill = sender.awaits_backfill and tracking.catch_up(_CATCH_UP_S)
+        yield from comparison.steps(sender)
+        if (failed := sender.pending.exclude(last_error="").order_by("id").first()) is not None:
+            raise InvalidBucketState(f"{failed.key!r} cannot be sent: {failed.last_error}")
+        if not sends_backfill:
+            return
         sender.begin(has_sent_backfill=True)
 
 

@@ -99,9 +99,7 @@ def _replace(
             remote = links.remote_of(bucket, arn)
             # `backlog.start` holds a lock, so of two tenants only one can claim a destination.
             claims.check(Link.objects.create(bucket_id=bucket.id, destination=arn, remote=remote))
-        backfill = rules.backfill_since(before) if rules else set()
-        if rules and (with_catalog := table_files.destinations(bucket, rules)):
-            backfill |= with_catalog & rules.rescoped_since(before)
+        backfill = table_files.backfill_after_edit(bucket, before, rules) if rules else set()
         # Finds existing objects, and clears the status of what is no longer to be sent.
         if removed or backfill:
             backlog.resync(bucket.id, backfill)

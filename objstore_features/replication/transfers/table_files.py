@@ -35,6 +35,16 @@ def destinations(bucket: BucketView, rules: ReplicationConfiguration | None) -> 
     return partial.intersection(rules.matching(f"{CATALOG_PREFIX}catalog-", {}))
 
 
+def backfill_after_edit(
+    bucket: BucketView, before: ReplicationConfiguration | None, rules: ReplicationConfiguration
+) -> set[str]:
+    """The destinations that are now due existing objects, or the files of existing tables."""
+    due = rules.backfill_since(before)
+    if with_catalog := destinations(bucket, rules):
+        due |= with_catalog & rules.rescoped_since(before)
+    return due
+
+
 class TableFiles:
     """For one step of a resync. Create it outside a transaction: it may read the catalog."""
 

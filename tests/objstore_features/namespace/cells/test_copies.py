@@ -212,7 +212,8 @@ def test_a_standby_is_incomplete_while_a_later_replica_blocks_a_version(east, we
 
 
 @pytest.mark.extended
-def test_a_standby_is_incomplete_until_it_has_the_results_of_a_backfill(east, west):
+@pytest.mark.parametrize("paused", ["replication_resync", "mirror"])
+def test_a_standby_is_incomplete_until_it_has_the_results_of_a_backfill(east, west, paused):
     bucket, target = protected(west, east), west.bucket(versioned=True)
     remote, access = f"far-{secrets.token_hex(3)}", west.store.access
     keys = {"access_key": access.access_key, "secret_key": access.secret_key}
@@ -228,12 +229,15 @@ def test_a_standby_is_incomplete_until_it_has_the_results_of_a_backfill(east, we
 
     with psycopg.connect(east.store.database_url) as holding_up:
         holding_up.execute(f"{status} FOR UPDATE", [bucket])
-        west.store.manage("jobs", "pause", "--family", "replication_resync")
+        west.store.manage("jobs", "pause", "--family", paused)
         try:
             west.rest("PUT", f"buckets/{bucket}/replication", json={"rules": [rule]})
-            west.wait(lambda: not is_complete(), "the obstacle")
+            if paused == "mirror":
+                west.wait(lambda: not west.sql("SELECT FROM replication_resync"), "the backfill")
+            else:
+                west.wait(lambda: not is_complete(), "the obstacle")
         finally:
-            west.store.manage("jobs", "resume", "--family", "replication_resync")
+            west.store.manage("jobs", "resume", "--family", paused)
         west.wait(lambda: read(west.s3, target, "old") == b"data", "the replica")
         blocked = "SELECT FROM pg_stat_activity WHERE %s = ANY (pg_blocking_pids(pid))"
         east.wait(lambda: east.sql(blocked, holding_up.info.backend_pid), "the status")
