@@ -76,8 +76,9 @@ def begin_mirroring(
                 raise OperationAborted(f"The earlier copy of {name} there is not merged yet.")
             holding.exclude(epoch=epoch, home=home).update(leased="")
             holding.update(epoch=epoch, ticket=ticket, home=home, home_standby=standby)
-            awaits_backfill = _awaits_backfill(bucket, holding.get(), bucket_settings)
+            before = holding.get()
             settings.apply(bucket, bucket_settings)
+            awaits_backfill = _awaits_backfill(bucket, before, bucket_settings)
             incarnation, missing = _incarnation(bucket_id), check_settings(bucket_settings)
             ties = bucket_settings.get("ties", []) + [BACKFILL] * awaits_backfill
             holding.update(lacks=describe_lacks(missing, ties))

@@ -204,13 +204,15 @@ def _move(here: Membership, mirror: Mirror, fence_s: float) -> Iterator[None]:
 def _send_all(sender: Sender) -> Iterator[None]:
     sender.begin()
     while True:
-        sends_backfill = sender.awaits_backfill and tracking.catch_up(_CATCH_UP_S)
+        was_awaited = sender.awaits_backfill
+        sends_backfill = was_awaited and tracking.catch_up(_CATCH_UP_S)
         yield from comparison.steps(sender)
         if (failed := sender.pending.exclude(last_error="").order_by("id").first()) is not None:
             raise InvalidBucketState(f"{failed.key!r} cannot be sent: {failed.last_error}")
-        if not sends_backfill:
+        if sends_backfill:
+            sender.begin(has_sent_backfill=True)
+        elif was_awaited or not sender.awaits_backfill:
             return
-        sender.begin(has_sent_backfill=True)
 
 
 def _require_settings(sender: Sender) -> None:
