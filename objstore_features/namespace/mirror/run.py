@@ -47,6 +47,7 @@ from objstore_features.namespace.mirror.sender import Sender
 from objstore_features.namespace.models import Holding, Mirror, PendingItem
 from objstore_features.namespace.transport import calls
 from objstore_features.replication.models import Transfer
+from objstore_features.replication.transfers.backlog import rules_of
 
 Purpose, State = Mirror.Purpose, Mirror.State
 
@@ -202,6 +203,11 @@ def _move(here: Membership, mirror: Mirror, fence_s: float) -> Iterator[None]:
 
 
 def _send_all(sender: Sender) -> Iterator[None]:
+    rules = rules_of(sender.mirror.bucket_id)
+    if rules and rules.scopes is None:
+        with roles.locked(sender.mirror.bucket_id) as (bucket, role):
+            if role == roles.HOME:
+                settings.record_scopes(bucket)
     sender.begin()
     while True:
         was_awaited = sender.awaits_backfill

@@ -35,6 +35,7 @@ from objstore_features.namespace.models import Holding
 from objstore_features.replication.models import Link, Remote, Transfer
 from objstore_features.replication.peers import claims
 from objstore_features.replication.transfers import backlog, links
+from objstore_features.replication.transfers.scopes import with_scopes
 
 Settings = dict[str, Any]
 
@@ -109,6 +110,14 @@ def apply(bucket: Bucket, settings: Settings) -> None:
         home_settings=received,
         replication_deletes=settings.get("replication_deletes") or None,
     )
+
+
+def record_scopes(bucket: Bucket) -> None:
+    """For a home's replication rules of an earlier release. The caller holds the bucket's lock."""
+    rules = backlog.rules_of(bucket.id)
+    if rules and (completed := with_scopes(BucketView.of(bucket), rules)) is not rules:
+        # `changed` stays, so that an edit in another cell wins a merge.
+        bucket.documents.filter(kind=rules.KIND).update(body=completed.dumps())
 
 
 def suspend(bucket: Bucket) -> None:

@@ -30,6 +30,7 @@ from objstore_features.replication.access.principal import is_author
 from objstore_features.replication.models import Link
 from objstore_features.replication.peers import claims
 from objstore_features.replication.transfers import backlog, links, table_files
+from objstore_features.replication.transfers.scopes import with_scopes
 
 # Gets the present rules under the bucket's lock, and raises to prevent the change.
 Precondition = Callable[[ReplicationConfiguration | None], None]
@@ -88,7 +89,9 @@ def _replace(
             backlog.start()
             # The database's clock also dates the versions.
             now = statements.one("SELECT clock_timestamp()")
-            scopes = rules.scopes_after(before, int(now.timestamp()))
+            scopes = rules.scopes_after(
+                before and with_scopes(bucket, before), int(now.timestamp())
+            )
             for arn in table_files.destinations(bucket, rules):
                 scopes = with_older_versions(scopes, arn)
             bucket_changes.configure(found, replace(rules, run_as=run_as, scopes=scopes))

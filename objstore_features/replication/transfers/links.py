@@ -27,6 +27,7 @@ from objstore_core.tenants.delegation import Delegation
 from objstore_core.tenants.iam import delegating
 from objstore_features.replication.models import Link, Remote, Transfer
 from objstore_features.replication.transfers import backlog
+from objstore_features.replication.transfers.scopes import with_scopes
 
 
 def delegation_of(bucket: BucketView) -> Delegation:
@@ -94,11 +95,12 @@ def verify(
 
 
 def _include_older_versions(link: Link, since: int | None, actor: str) -> None:
-    with control.locked(link.bucket_id):
-        rules = backlog.rules_of(link.bucket_id)
-        if rules is None or rules.scopes is None:
+    with control.locked(link.bucket_id) as bucket:
+        stored = backlog.rules_of(link.bucket_id)
+        rules = stored and with_scopes(BucketView.of(bucket), stored)
+        if stored is None or rules is None or rules.scopes is None:
             return
-        if (scopes := with_older_versions(rules.scopes, link.destination, since)) != rules.scopes:
+        if (scopes := with_older_versions(rules.scopes, link.destination, since)) != stored.scopes:
             body = replace(rules, scopes=scopes).dumps()
             control.put_document(link.bucket_id, rules.KIND, body, actor=actor)
 

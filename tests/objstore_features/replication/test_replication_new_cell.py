@@ -1,6 +1,7 @@
 """After a move or a failover, the links are new, and infer what each version is due."""
 
 import json
+import time
 from dataclasses import replace
 from datetime import UTC, datetime
 
@@ -9,6 +10,8 @@ import pytest
 from buckets import control
 from buckets.configuration.replication import ReplicationConfiguration, ReplicationRule
 from buckets.configuration.replication_scopes import MAX_ENDED, Scope
+from buckets.models import Bucket
+from objstore_features.namespace.mirror import settings
 from objstore_features.replication.models import Link, Selection
 from objstore_features.replication.transfers import backlog, links
 from tests.objstore_features.replication.test_replication_backlog import (
@@ -128,6 +131,34 @@ def test_older_versions_that_a_repair_sent_stay_selected(api, s3, versioned, tar
     run(versioned)
 
     assert (column(targets[0], "key"), Selection.objects.count()) == (["old"], 1)
+
+
+@pytest.mark.parametrize("occasion", ["edit", "mirror"])
+@pytest.mark.parametrize("was_repaired", [False, True])
+def test_rules_of_an_earlier_release_count_from_their_links(
+    api, s3, versioned, targets, was_repaired, occasion
+):
+    link(api, versioned, (targets[0], {}))
+    put(s3, versioned, "old")
+    run(versioned)
+    time.sleep(1.1)  # scopes count in seconds
+    link(api, versioned, *(both := [(one, {}) for one in targets]))
+    put(s3, versioned, "new")
+    repair(versioned, everything=was_repaired)
+    bucket = Bucket.objects.get(name=versioned)
+    unscoped = replace(backlog.rules_of(bucket.id), scopes=None)
+    control.put_document(bucket.id, "replication", unscoped.dumps())
+    if occasion == "edit":
+        link(api, versioned, *both)
+    else:
+        settings.record_scopes(bucket)
+    relink()
+
+    run(versioned)
+    repair(versioned)
+
+    assert column(targets[1], "key") == ["new"] + ["old"] * was_repaired
+    assert Selection.objects.count() == 3 + was_repaired
 
 
 def edited(before, now, *rules):

@@ -26,6 +26,10 @@ from tests.support.partitions import relay
 pytestmark = pytest.mark.cluster
 
 OF_BUCKET = "bucket_id = (SELECT id FROM bucket WHERE name = %s)"
+AS_EARLIER_RULES = f"""
+UPDATE bucket_document SET body = (body::jsonb - 'scopes')::text
+ WHERE kind = 'replication' AND {OF_BUCKET} RETURNING id
+"""
 
 
 def add_tier(cell, name, **fields):
@@ -176,9 +180,12 @@ def test_deletes_that_replication_has_not_sent_are_sent_by_the_new_home(east, we
         for method, what in (("PUT", "standby"), ("POST", "move")):
             refusal = west.rest(method, f"buckets/{bucket}/{what}", 409, json={"cell": east.name})
             assert f"{target} in the cell east shares replicated versions" in refusal.text
+        west.sql(AS_EARLIER_RULES, bucket)
         link.refused.add(str(west.store.home))
         west.s3.delete_object(Bucket=bucket, Key="k", VersionId=version)
         add_standby(bucket, west, east)
+        [(dormant,)] = east.sql(f"SELECT dormant FROM namespace_holding WHERE {OF_BUCKET}", bucket)
+        assert '"scopes"' in dormant["replication"]
         with cut(east, west):
             assert fail_over(west, east, bucket)["buckets"] == 1
             east.wait(lambda: read(east.s3, target, "k") == "NoSuchKey", "the replica's delete")
