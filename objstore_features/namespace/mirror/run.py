@@ -47,7 +47,7 @@ from objstore_features.namespace.mirror.sender import Sender
 from objstore_features.namespace.models import Holding, Mirror, PendingItem
 from objstore_features.namespace.transport import calls
 from objstore_features.replication.models import Transfer
-from objstore_features.replication.transfers.backlog import rules_of
+from objstore_features.replication.transfers.scopes import link_starts
 
 Purpose, State = Mirror.Purpose, Mirror.State
 
@@ -203,12 +203,13 @@ def _move(here: Membership, mirror: Mirror, fence_s: float) -> Iterator[None]:
 
 
 def _send_all(sender: Sender) -> Iterator[None]:
-    rules = rules_of(sender.mirror.bucket_id)
-    if rules and rules.scopes is None:
+    sender.begin()
+    # Not earlier: a home that has gone back first takes the copy's newer settings.
+    if starts := link_starts(sender.mirror.bucket_id):
         with roles.locked(sender.mirror.bucket_id) as (bucket, role):
             if role == roles.HOME:
-                settings.record_scopes(bucket)
-    sender.begin()
+                settings.record_scopes(bucket, starts)
+        sender.begin()
     while True:
         was_awaited = sender.awaits_backfill
         sends_backfill = was_awaited and tracking.catch_up(_CATCH_UP_S)

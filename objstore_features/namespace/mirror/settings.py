@@ -112,12 +112,11 @@ def apply(bucket: Bucket, settings: Settings) -> None:
     )
 
 
-def record_scopes(bucket: Bucket) -> None:
+def record_scopes(bucket: Bucket, starts: dict[str, int]) -> None:
     """For a home's replication rules of an earlier release. The caller holds the bucket's lock."""
-    rules = backlog.rules_of(bucket.id)
-    if rules and (completed := with_scopes(BucketView.of(bucket), rules)) is not rules:
-        # `changed` stays, so that an edit in another cell wins a merge.
-        bucket.documents.filter(kind=rules.KIND).update(body=completed.dumps())
+    if rules := backlog.rules_of(bucket.id):
+        body = with_scopes(BucketView.of(bucket), rules, starts).dumps()
+        bucket.documents.filter(kind=rules.KIND).update(body=body)
 
 
 def suspend(bucket: Bucket) -> None:

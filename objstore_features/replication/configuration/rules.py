@@ -30,7 +30,7 @@ from objstore_features.replication.access.principal import is_author
 from objstore_features.replication.models import Link
 from objstore_features.replication.peers import claims
 from objstore_features.replication.transfers import backlog, links, table_files
-from objstore_features.replication.transfers.scopes import with_scopes
+from objstore_features.replication.transfers.scopes import link_starts, with_scopes
 
 # Gets the present rules under the bucket's lock, and raises to prevent the change.
 Precondition = Callable[[ReplicationConfiguration | None], None]
@@ -76,6 +76,7 @@ def _replace(
     rules: ReplicationConfiguration | None,
     precondition: Precondition | None,
 ) -> None:
+    starts = link_starts(found.bucket.id) if rules and found.bucket else {}
     with bucket_changes.changing(found) as bucket:
         before = bucket.configuration.get(ReplicationConfiguration)
         if precondition is not None:
@@ -90,7 +91,7 @@ def _replace(
             # The database's clock also dates the versions.
             now = statements.one("SELECT clock_timestamp()")
             scopes = rules.scopes_after(
-                before and with_scopes(bucket, before), int(now.timestamp())
+                before and with_scopes(bucket, before, starts), int(now.timestamp())
             )
             for arn in table_files.destinations(bucket, rules):
                 scopes = with_older_versions(scopes, arn)

@@ -27,7 +27,7 @@ from objstore_core.tenants.delegation import Delegation
 from objstore_core.tenants.iam import delegating
 from objstore_features.replication.models import Link, Remote, Transfer
 from objstore_features.replication.transfers import backlog
-from objstore_features.replication.transfers.scopes import with_scopes
+from objstore_features.replication.transfers.scopes import link_starts, with_scopes
 
 
 def delegation_of(bucket: BucketView) -> Delegation:
@@ -95,9 +95,10 @@ def verify(
 
 
 def _include_older_versions(link: Link, since: int | None, actor: str) -> None:
+    starts = link_starts(link.bucket_id)
     with control.locked(link.bucket_id) as bucket:
         stored = backlog.rules_of(link.bucket_id)
-        rules = stored and with_scopes(BucketView.of(bucket), stored)
+        rules = stored and with_scopes(BucketView.of(bucket), stored, starts)
         if stored is None or rules is None or rules.scopes is None:
             return
         if (scopes := with_older_versions(rules.scopes, link.destination, since)) != stored.scopes:

@@ -14,6 +14,7 @@ from buckets.models import Bucket
 from objstore_features.namespace.mirror import settings
 from objstore_features.replication.models import Link, Selection
 from objstore_features.replication.transfers import backlog, links
+from objstore_features.replication.transfers.scopes import link_starts
 from tests.objstore_features.replication.test_replication_backlog import (
     TAGGED,
     column,
@@ -151,7 +152,7 @@ def test_rules_of_an_earlier_release_count_from_their_links(
     if occasion == "edit":
         link(api, versioned, *both)
     else:
-        settings.record_scopes(bucket)
+        settings.record_scopes(bucket, link_starts(bucket.id))
     relink()
 
     run(versioned)
