@@ -112,7 +112,7 @@ def apply(bucket: Bucket, settings: Settings) -> None:
     )
 
 
-def record_scopes(bucket: Bucket, starts: dict[str, int]) -> None:
+def record_scopes(bucket: Bucket, starts: dict[str, int | None]) -> None:
     """For a home's replication rules of an earlier release. The caller holds the bucket's lock."""
     if rules := backlog.rules_of(bucket.id):
         body = with_scopes(BucketView.of(bucket), rules, starts).dumps()

@@ -10,32 +10,25 @@ from buckets.configuration.replication_scopes import with_older_versions
 from buckets.values import BucketView
 from objstore_core.base import clock
 from objstore_core.jobs.catalogue import REPLICATION_VERIFY
-from objstore_core.jobs.models import FAILED, Job
+from objstore_core.jobs.models import Job
 from objstore_features.replication.models import Link, Selection
 from objstore_features.replication.transfers import backlog, table_files
 
 
-def link_starts(bucket_id: UUID) -> dict[str, int]:
-    """By destination, the time of its link or of the oldest version selected for it, if earlier.
+def link_starts(bucket_id: UUID) -> dict[str, int | None]:
+    """When each tracked link began to get versions, by destination; empty if there are scopes.
 
-    Empty if the rules need no scopes, or while older versions may still be selected.
     Call it before taking locks, because it can read all selections.
     """
     rules = backlog.rules_of(bucket_id)
     if rules is None or rules.scopes is not None:
         return {}
-    links = list(Link.objects.filter(bucket_id=bucket_id).defer("report"))
-    jobs = Job.objects.filter(family=REPLICATION_VERIFY.name, key__contains=":all")
-    if any(
-        not link.is_tracked or jobs.filter(key__startswith=link.id).exclude(state=FAILED).exists()
-        for link in links
-    ):
-        return {}
+    links = Link.objects.filter(bucket_id=bucket_id, is_tracked=True).defer("report")
     return {link.destination: _start_of(link) for link in links}
 
 
 def with_scopes(
-    bucket: BucketView, rules: ReplicationConfiguration, starts: dict[str, int]
+    bucket: BucketView, rules: ReplicationConfiguration, starts: dict[str, int | None]
 ) -> ReplicationConfiguration:
     """Returns the same rules if they have scopes, or if `starts` is empty."""
     if rules.scopes is not None or not starts:
@@ -49,8 +42,12 @@ def with_scopes(
     return replace(rules, scopes=scopes)
 
 
-def _start_of(link: Link) -> int:
-    """In Unix seconds. Ids begin with their time in milliseconds."""
+def _start_of(link: Link) -> int | None:
+    """In Unix seconds, or None while a repair of all versions may select any of them."""
+    jobs = Job.objects.filter(family=REPLICATION_VERIFY.name, key__startswith=str(link.id))
+    if jobs.filter(key__contains=":all").exclude(key__contains=":compare").exists():
+        return None
+    # Ids begin with their time in milliseconds.
     older = Selection.objects.filter(link=link, version_id__lt=link.id).order_by("version_id")
     oldest: UUID = older.values_list("version_id", flat=True).first() or link.id
     return (oldest.int >> 80) // 1000

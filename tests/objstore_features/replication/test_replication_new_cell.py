@@ -11,6 +11,8 @@ from buckets import control
 from buckets.configuration.replication import ReplicationConfiguration, ReplicationRule
 from buckets.configuration.replication_scopes import MAX_ENDED, Scope
 from buckets.models import Bucket
+from objstore_core.jobs.catalogue import REPLICATION_VERIFY
+from objstore_core.jobs.enqueue import enqueue
 from objstore_features.namespace.mirror import settings
 from objstore_features.replication.models import Link, Selection
 from objstore_features.replication.transfers import backlog, links
@@ -160,6 +162,20 @@ def test_rules_of_an_earlier_release_count_from_their_links(
 
     assert column(targets[1], "key") == ["new"] + ["old"] * was_repaired
     assert Selection.objects.count() == 3 + was_repaired
+
+
+@pytest.mark.parametrize("mode", ["compare", "repair"])
+def test_a_repair_of_all_versions_leaves_only_its_own_link_undated(api, versioned, targets, mode):
+    link(api, versioned, *((one, {}) for one in targets))
+    first, second = Link.objects.all()
+    unscoped = replace(backlog.rules_of(first.bucket_id), scopes=None)
+    control.put_document(first.bucket_id, "replication", unscoped.dumps())
+    enqueue(REPLICATION_VERIFY, f"{first.id}:{mode}:all")
+
+    starts = link_starts(first.bucket_id)
+
+    assert (starts[first.destination] is None) == (mode == "repair")
+    assert starts[second.destination] == pytest.approx(time.time(), abs=600)
 
 
 def edited(before, now, *rules):
