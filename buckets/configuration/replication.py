@@ -9,9 +9,7 @@ from dataclasses import asdict, dataclass, field
 from typing import Self
 from uuid import uuid4
 
-from buckets.configuration import replication_scopes
 from buckets.configuration.document import Document, is_xml_text
-from buckets.configuration.replication_scopes import Scope
 from buckets.configuration.tags import tag_dict
 from objstore_core.base.errors import InvalidArgument, InvalidRequest
 from objstore_core.base.names import is_bucket_name
@@ -106,7 +104,7 @@ class ReplicationRule:
 @dataclass(frozen=True)
 class ReplicationConfiguration(Document):
     """Save it with `objstore_features.replication.configuration.rules.put`, which checks the
-    destinations and sets `run_as` and `scopes`.
+    destinations and sets `run_as`.
     """
 
     KIND = "replication"
@@ -115,8 +113,6 @@ class ReplicationConfiguration(Document):
     role: str = ""
     # None for the rules of an earlier release, which run as the bucket's tenant.
     run_as: Delegation | None = None
-    # None for the rules of an earlier release, which count as having always applied.
-    scopes: Sequence[Scope] | None = field(default=None, compare=False)
 
     def __post_init__(self) -> None:
         _check_text("The role", self.role, 2048)
@@ -178,25 +174,8 @@ class ReplicationConfiguration(Document):
         rules.sort(key=lambda rule: -(rule.priority or 0))
         return [(r.prefix or "", r.tags, r.delete_markers, r.existing_objects) for r in rules]
 
-    def scopes_after(self, before: ReplicationConfiguration | None, now: int) -> list[Scope]:
-        """The scopes to store if these rules replace `before` at that time."""
-        earlier = () if before is None else before.scopes
-        if before is not None and earlier is None:
-            earlier = before._enabled_scopes(None)
-        wanted = self._enabled_scopes(now)
-        return replication_scopes.after_edit(earlier or (), wanted, now)
-
-    def _enabled_scopes(self, since: int | None) -> list[Scope]:
-        return [
-            Scope(r.destination, r.prefix or "", r.tags, None if r.existing_objects else since)
-            for r in self.rules
-            if r.enabled
-        ]
-
     def dumps(self) -> str:
         stored = asdict(self)
-        if self.scopes is None:
-            del stored["scopes"]
         stored["rule_options"] = {
             rule["id"]: {name: value for name in _OPTIONS if (value := rule.pop(name)) is not None}
             for rule in stored["rules"]
@@ -208,8 +187,7 @@ class ReplicationConfiguration(Document):
         stored = json.loads(text)
         options, run_as = stored.get("rule_options", {}), stored.get("run_as")
         rules = [ReplicationRule(**rule, **options.get(rule["id"], {})) for rule in stored["rules"]]
-        scopes = [Scope(**one) for one in stored["scopes"]] if "scopes" in stored else None
-        return cls(rules, stored["role"], None if run_as is None else Delegation(**run_as), scopes)
+        return cls(rules, stored["role"], None if run_as is None else Delegation(**run_as))
 
 
 def _check_text(what: str, text: str, length: int) -> None:

@@ -10,6 +10,7 @@ COMPRESSION = "compression"
 COPY_HOLDS = "copy_holds"
 GROUP_RESERVATIONS = "group_reservations"
 IDENTITY_SOURCES = "identity_sources"
+REPLICATION_HANDOVER = "replication_handover"
 SSH_KEYS = "ssh_keys"
 # Version 2 of docs/formats/namespace.md.
 MIRROR_2 = "mirror_2"
@@ -29,6 +30,7 @@ FEATURES = (
     MIRROR_2,
     COMPRESSION,
     COPY_HOLDS,
+    REPLICATION_HANDOVER,
 )
 # Cells up to release 0.4.0 send and read these fields instead of the list.
 _RELEASED_FIELDS = {

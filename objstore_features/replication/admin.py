@@ -8,6 +8,7 @@ from django.http import HttpRequest
 
 from objstore_core.django_helpers.admin_base import ReadOnlyAdmin, actor
 from objstore_features.replication.models import (
+    Handover,
     Import,
     ImportedIdentity,
     ImportedVersion,
@@ -103,6 +104,12 @@ class ImportItemAdmin(ReadOnlyAdmin):
 class SelectionAdmin(ReadOnlyAdmin):
     list_display = fields = ("version_id", "link_id")
     readonly_fields = ("link_id",)
+    search_fields = ("=version_id",)
+
+
+@admin.register(Handover)
+class HandoverAdmin(ReadOnlyAdmin):
+    list_display = ("version_id", "bucket_id", "destinations")
     search_fields = ("=version_id",)
 
 

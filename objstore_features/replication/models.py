@@ -57,6 +57,9 @@ class Link(models.Model):
         db_default=False,
         help_text="False until the versions that an earlier release sent have their selections.",
     )
+    is_inherited = models.BooleanField(
+        default=False, db_default=False, help_text="It has the id from the bucket's former home."
+    )
     history = models.TextField(
         blank=True,
         default=NEW_LINK,
@@ -155,6 +158,20 @@ class Selection(models.Model):
                 fields=["version_id", "link"], name="replication_selection_once"
             )
         ]
+
+    def __str__(self) -> str:
+        return self.version_id.hex
+
+
+class Handover(models.Model):
+    """A version's state for each link, in a cell that has no links for it (sql/handover.sql)."""
+
+    version_id = models.UUIDField(primary_key=True)
+    bucket_id = models.UUIDField(db_index=True)
+    destinations = models.JSONField()
+
+    class Meta:
+        db_table = "replication_handover"
 
     def __str__(self) -> str:
         return self.version_id.hex

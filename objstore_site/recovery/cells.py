@@ -30,6 +30,7 @@ OF_BUCKETS = {
     "replication_plain_replica": _OF_LINKS,
     "replication_selection": _OF_LINKS,
     "replication_transfer": _OF_LINKS,
+    "replication_handover": _IS_SHARED,
     "replication_resync": _IS_SHARED,
     "replication_tombstone": _IS_SHARED,
     "object_rename": _IS_SHARED,

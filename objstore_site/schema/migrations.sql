@@ -5371,6 +5371,10 @@ ALTER TABLE "namespace_holding" ADD COLUMN "lacks_drives_since" timestamp with t
 ALTER TABLE "namespace_state" ADD COLUMN "running_at" timestamp with time zone NULL;
 ALTER TABLE "namespace_state" ADD COLUMN "unconfirmed" jsonb NULL;
 
+-- migration objstore_namespace.0005_handover
+ALTER TABLE "namespace_holding" ADD COLUMN "replication_links" jsonb NULL;
+ALTER TABLE "namespace_mirror" ADD COLUMN "sends_destinations" boolean DEFAULT false NOT NULL;
+
 -- migration tenants.0008_service_accounts
 CREATE TABLE "iam_service_account" ("key_id" text NOT NULL PRIMARY KEY, "name" text NOT NULL, "description" text NOT NULL, "policy" text NOT NULL, "policy_source" text NOT NULL, "revision" bigint NOT NULL);
 CREATE INDEX "iam_service_account_key_id_edcb94ea_like" ON "iam_service_account" ("key_id" text_pattern_ops);
@@ -5472,6 +5476,11 @@ CREATE TABLE "minio_volume" ("id" uuid NOT NULL PRIMARY KEY, "state" text NOT NU
 CREATE TABLE "minio_release" ("id" uuid NOT NULL PRIMARY KEY, "path" text COLLATE "C" NOT NULL, "label" text NOT NULL, "holder" uuid NULL);
 CREATE INDEX "minio_release_path" ON "minio_release" ("path");
 CREATE INDEX "minio_release_begun" ON "minio_release" ("id") WHERE "label" = '';
+
+-- migration replication.0008_handover
+CREATE TABLE "replication_handover" ("version_id" uuid NOT NULL PRIMARY KEY, "bucket_id" uuid NOT NULL, "destinations" jsonb NOT NULL);
+ALTER TABLE "replication_link" ADD COLUMN "is_inherited" boolean DEFAULT false NOT NULL;
+CREATE INDEX "replication_handover_bucket_id_c52a8933" ON "replication_handover" ("bucket_id");
 
 -- migration sessions.0001_initial
 CREATE TABLE "django_session" ("session_key" varchar(40) NOT NULL PRIMARY KEY, "session_data" text NOT NULL, "expire_date" timestamp with time zone NOT NULL);

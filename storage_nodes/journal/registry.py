@@ -157,6 +157,7 @@ TABLES = (
         "replication_transfer",
         ignore=("attempts", "retry_at", "last_error", "sent_bytes", "part_etags"),
     ),
+    Table("replication_handover"),
     Table("replication_resync"),
     Table("replication_tombstone"),
     Table("object_rename"),

@@ -15,6 +15,7 @@ from objstore_features.namespace.mirror import copies, items, side_tables, tombs
 from objstore_features.namespace.mirror.items import Row
 from objstore_features.namespace.mirror.sender import Sender
 from objstore_features.namespace.models import Mirror, PendingItem
+from objstore_features.replication.transfers import handover
 
 SCAN_PAGE = 1000
 _NO_ID, _LAST_ID = str(UUID(int=0)), str(UUID(int=(1 << 128) - 1))
@@ -77,6 +78,10 @@ def _compare_versions(sender: Sender, after: Row) -> Row:
     own = items.version_range(sender.mirror.bucket_id, after, None, SCAN_PAGE)
     last = {"key": own[-1]["key"], "rank": own[-1]["rank"]} if len(own) == SCAN_PAGE else None
     with_dates = MIRROR_2 in sender.features and not sender.merges
+    options = {"with_dates": True} if with_dates else {}
+    if sender.hands_over:
+        options["with_destinations"] = True
+        handover.add_destinations(own)
     sender.note_uses(own)
     answer = sender.call(
         copies.compare_versions,
@@ -85,7 +90,7 @@ def _compare_versions(sender: Sender, after: Row) -> Row:
         last=last,
         fingerprints={row["id"]: items.fingerprint(row, with_date=with_dates) for row in own},
         limit=2 * SCAN_PAGE,
-        **({"with_dates": True} if with_dates else {}),
+        **options,
     )
     different = set(answer["different"])
     entries = [(row["id"], row["key"], row["size"]) for row in own if row["id"] in different]

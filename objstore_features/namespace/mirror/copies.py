@@ -11,10 +11,8 @@ from django.db import IntegrityError, transaction
 from django.db.models import Max
 
 from buckets import control
-from buckets.configuration.replication import ReplicationConfiguration
 from buckets.directory import COPIES, DIVERGED, INCOMING, ORPHANED, STANDBY
 from buckets.models import Bucket, NamespaceEntry
-from buckets.values import BucketView
 from objstore_core.base import clock
 from objstore_core.base.config import config
 from objstore_core.base.errors import InvalidBucketState, OperationAborted, StoreError
@@ -28,13 +26,10 @@ from objstore_features.namespace.mirror import items, mirrors, roles, settings, 
 from objstore_features.namespace.mirror.settings import Settings
 from objstore_features.namespace.models import Holding, Mirror, PendingItem
 from objstore_features.namespace.transport.calls import operation
-from objstore_features.replication.transfers import table_files
+from objstore_features.replication.transfers import handover
 
 # Cells that state none have the first version of docs/formats/namespace.md.
 PROTOCOL = 2
-# Another cell could not tell which versions a backfill has yet to send. A copy keeps this obstacle
-# after the job's end, until its home has sent it the statuses that the job set.
-BACKFILL = "it lacks results of the replication_resync job, which queues existing objects"
 _FOLLOWERS = (INCOMING, STANDBY)
 
 
@@ -76,12 +71,9 @@ def begin_mirroring(
                 raise OperationAborted(f"The earlier copy of {name} there is not merged yet.")
             holding.exclude(epoch=epoch, home=home).update(leased="")
             holding.update(epoch=epoch, ticket=ticket, home=home, home_standby=standby)
-            before = holding.get()
             settings.apply(bucket, bucket_settings)
-            awaits_backfill = _awaits_backfill(bucket, before, bucket_settings)
             incarnation, missing = _incarnation(bucket_id), check_settings(bucket_settings)
-            ties = bucket_settings.get("ties", []) + [BACKFILL] * awaits_backfill
-            holding.update(lacks=describe_lacks(missing, ties))
+            holding.update(lacks=describe_lacks(missing, bucket_settings.get("ties", ())))
             if bucket_settings.get("compared") == incarnation:
                 holding.update(went_back=False)
             # It must not serve what its home refuses.
@@ -92,25 +84,9 @@ def begin_mirroring(
         "ticket": ticket,
         "incarnation": incarnation,
         "missing": missing,
-        "awaits_backfill": awaits_backfill,
         "is_withheld": is_withheld,
         "is_standby": role == STANDBY and not is_withheld,
     }
-
-
-def _awaits_backfill(bucket: Bucket, holding: Holding, received: Settings) -> bool:
-    """Whether the copy may lack results of a backfill that has ended at its home."""
-    # An earlier release would never say that it has sent them.
-    if "has_sent_backfill" not in received or BACKFILL in received["ties"]:
-        return False
-    if BACKFILL in holding.lacks and not received["has_sent_backfill"]:
-        return True
-    old, new = (one.get("replication") for one in (holding.dormant, received["dormant"]))
-    if new in (None, old):
-        return False
-    before = old and ReplicationConfiguration.loads(old)
-    rules = ReplicationConfiguration.loads(new)
-    return bool(table_files.backfill_after_edit(BucketView.of(bucket), before, rules))
 
 
 def describe_lacks(missing: Sequence[str], ties: Sequence[str]) -> str:
@@ -159,9 +135,12 @@ def compare_versions(
     fingerprints: dict[str, str],
     limit: int,
     with_dates: bool = False,
+    with_destinations: bool = False,
 ) -> dict[str, Any]:
     """Which versions of a range differ, and which only this copy has."""
     rows = items.version_range(bucket_id, after, last, limit)
+    if with_destinations:
+        handover.add_destinations(rows)
     own = {row["id"]: items.fingerprint(row, with_date=with_dates) for row in rows}
     return {
         "different": [id_ for id_, theirs in fingerprints.items() if own.get(id_) != theirs],

@@ -11,6 +11,7 @@ import orjson
 
 from objects.values.staged import STAGED_HEADER
 from objstore_core.django_helpers import statements
+from objstore_features.replication.transfers.handover import DESTINATIONS
 
 Row = dict[str, Any]
 
@@ -144,6 +145,7 @@ def content(row: Row) -> list[Any]:
 def fingerprint(row: Row, *, with_date: bool = False) -> str:
     described = [content(row), [row[name] for name in MUTABLE]]
     described += [[row["superseded_at"]]] if with_date else []
+    described += [[row[DESTINATIONS]]] if DESTINATIONS in row else []
     encoded = orjson.dumps(described, option=orjson.OPT_SORT_KEYS)
     return hashlib.blake2b(encoded, digest_size=16).hexdigest()
 

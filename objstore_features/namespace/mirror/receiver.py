@@ -45,6 +45,7 @@ from objstore_features.namespace.mirror import (
 from objstore_features.namespace.mirror.items import Row
 from objstore_features.namespace.models import Mirror
 from objstore_features.namespace.transport.calls import operation
+from objstore_features.replication.transfers.handover import DESTINATIONS, add_destinations
 
 _ATTEMPTS = 5
 _NO_COLUMNS = ("key", "archive", "dates")
@@ -191,6 +192,8 @@ class _Writer:
             own = None
         elif own is not None:
             changes = {name: row[name] for name in items.MUTABLE if row[name] != own[name]}
+            if row.get(DESTINATIONS) != own.get(DESTINATIONS):
+                changes[DESTINATIONS] = row.get(DESTINATIONS)
             policy_of_new(self.found, row["storage_class"])
             if "storage_class" in changes and readability.stays_on_drives(self.bucket, row):
                 changes["tiering"] = None
@@ -307,6 +310,7 @@ def _present(
     """This cell's rows of the same ids; and when merging, the ids that clients have deleted."""
     bucket_id = target["bucket_id"]
     known = items.versions(bucket_id, [row["id"] for row in versions])
+    add_destinations(known.values())
     open_uploads = items.uploads(bucket_id, [row["id"] for row in uploads])
     absent = [row for row in (*versions, *uploads) if row["id"] not in known | open_uploads]
     if target["ticket"] is not None or not absent:

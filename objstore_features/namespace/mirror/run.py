@@ -47,7 +47,6 @@ from objstore_features.namespace.mirror.sender import Sender
 from objstore_features.namespace.models import Holding, Mirror, PendingItem
 from objstore_features.namespace.transport import calls
 from objstore_features.replication.models import Transfer
-from objstore_features.replication.transfers.scopes import link_starts
 
 Purpose, State = Mirror.Purpose, Mirror.State
 
@@ -204,22 +203,9 @@ def _move(here: Membership, mirror: Mirror, fence_s: float) -> Iterator[None]:
 
 def _send_all(sender: Sender) -> Iterator[None]:
     sender.begin()
-    # Not earlier: a home that has gone back first takes the copy's newer settings.
-    if starts := link_starts(sender.mirror.bucket_id):
-        with roles.locked(sender.mirror.bucket_id) as (bucket, role):
-            if role == roles.HOME:
-                settings.record_scopes(bucket, starts)
-        sender.begin()
-    while True:
-        was_awaited = sender.awaits_backfill
-        sends_backfill = was_awaited and tracking.catch_up(_CATCH_UP_S)
-        yield from comparison.steps(sender)
-        if (failed := sender.pending.exclude(last_error="").order_by("id").first()) is not None:
-            raise InvalidBucketState(f"{failed.key!r} cannot be sent: {failed.last_error}")
-        if sends_backfill:
-            sender.begin(has_sent_backfill=True)
-        elif was_awaited or not sender.awaits_backfill:
-            return
+    yield from comparison.steps(sender)
+    if (failed := sender.pending.exclude(last_error="").order_by("id").first()) is not None:
+        raise InvalidBucketState(f"{failed.key!r} cannot be sent: {failed.last_error}")
 
 
 def _require_settings(sender: Sender) -> None:
@@ -283,8 +269,7 @@ def _send_the_rest(sender: Sender, deadline: float) -> None:
             # The last settings, and proof that the copy is still the same one.
             sender.begin(is_final=True)
             _require_settings(sender)
-            if not backlog.exists():  # a backfill may just have ended
-                return
+            return
         else:
             time.sleep(0.05)
     if backlog.exists():

@@ -30,6 +30,7 @@ from objstore_core.base.errors import (
 )
 from objstore_core.base.observability import metrics
 from objstore_core.base.version import (
+    REPLICATION_HANDOVER,
     features_of,
 )
 from objstore_core.django_helpers import statements
@@ -55,7 +56,7 @@ from objstore_features.namespace.mirror.items import Row
 from objstore_features.namespace.mirror.settings import Settings
 from objstore_features.namespace.models import Holding, Mirror, PendingItem
 from objstore_features.namespace.transport import calls
-from objstore_features.replication.models import Resync
+from objstore_features.replication.transfers import handover
 
 BATCH_ITEMS = 200
 BATCH_BYTES = 256 << 20
@@ -98,8 +99,7 @@ class Sender:
         # What the other cell says of itself and its copy.
         self.features: set[str] = set()
         self.protocol, self.is_standby, self.is_withheld = 1, False, False
-        # Whether it may still lack the results of a backfill that has ended.
-        self.awaits_backfill = False
+        self._has_links = False
         self._broken: StoreError | None = None
         # By key, the null versions that the other cell has, and this one lacks.
         self._unmatched: dict[str, str] = {}
@@ -111,27 +111,48 @@ class Sender:
     def pending(self) -> QuerySet[PendingItem]:
         return PendingItem.objects.filter(mirror=self.mirror)
 
+    @property
+    def hands_over(self) -> bool:
+        """Whether the other cell keeps each version's replication state for a change of home."""
+        return REPLICATION_HANDOVER in self.features and not self.merges
+
     def call(self, operation: Any, **arguments: Any) -> Any:
         timeout_s = self.timeout_s or calls.TIMEOUT_S
         return calls.call(
             self.here, self.cell, operation.__name__, timeout_s=timeout_s, **arguments
         )
 
-    def begin(self, *, is_final: bool = False, has_sent_backfill: bool = False) -> None:
+    def begin(self, *, is_final: bool = False) -> None:
         """Send the settings, and take the ticket. A copy that may have lost data is compared."""
         changed = list(self.pending.filter(kind=PendingItem.SETTINGS))
         if self.merges:
             answer = self.call(copies.begin_merging, bucket_id=self.mirror.bucket_id)
         else:
-            answer = self._begin_mirroring(is_final, has_sent_backfill)
+            answer = self._begin_mirroring(is_final)
         self.target["ticket"], self.missing = answer["ticket"], answer["missing"]
         self.features, self.protocol = features_of(answer), answer.get("protocol", 1)
         self._finish(changed)
         rows = Mirror.objects.filter(pk=self.mirror.pk)
-        if self.mirror.state != Mirror.State.VERIFYING:
-            rows.exclude(peer_incarnation=answer["incarnation"]).update(
-                peer_incarnation=answer["incarnation"], **tracking.comparing_again()
-            )
+        is_new = self.mirror.state != Mirror.State.VERIFYING and rows.exclude(
+            peer_incarnation=answer["incarnation"]
+        ).update(
+            peer_incarnation=answer["incarnation"],
+            sends_destinations=self.hands_over,
+            **tracking.comparing_again(),
+        )
+        if self._has_links:
+            self._check_handover(is_new=bool(is_new))
+
+    def _check_handover(self, *, is_new: bool) -> None:
+        """For a bucket that replicates. `is_new` after the other copy's first answer."""
+        if self.hands_over:
+            # A copy from before an upgrade lacks no write, so its comparison does not count as lag.
+            outdated = Mirror.objects.filter(pk=self.mirror.pk, sends_destinations=False)
+            outdated.update(sends_destinations=True, scan=tracking.FROM_THE_START)
+        elif self.mirror.purpose == Mirror.Purpose.MOVE:
+            self.missing.append("release 0.6.0, which takes over the state of replication")
+        elif is_new:  # the ties may be others than were sent
+            self.add(PendingItem.SETTINGS, [(str(self.mirror.bucket_id), "", 0)])
 
     def send_batch(self) -> bool:
         """Whether it was all that was due."""
@@ -231,6 +252,7 @@ class Sender:
             statements.changed("SET TRANSACTION ISOLATION LEVEL REPEATABLE READ")
             versions = items.versions(bucket_id, [i.item_id for i in batch if i.kind == i.VERSION])
             uploads = items.uploads(bucket_id, [i.item_id for i in batch if i.kind == i.UPLOAD])
+            handover.add_destinations(versions.values())
             absent = [i for i in batch if str(i.item_id) not in versions | uploads]
             if self.merges:
                 # This cell's jobs did not know what was written at the home, which decides again.
@@ -384,23 +406,28 @@ class Sender:
         exported["ties"] = ties.of_cdn(bucket)
         if self.mirror.purpose == Mirror.Purpose.STANDBY and not self.mirror.ignores_ties:
             exported["ties"] += ties.of_standby(bucket, self.cell, uses.get("containers", ()))
+            if exported["replication_links"] and self._has_earlier_release():
+                exported["ties"] += ties.of_plain_servers(bucket)
         if len(exported["replication_deletes"]) >= settings.MAX_DELETES:
             exported["ties"].append(f"{settings.MAX_DELETES} or more deletes wait for replication")
-        if Resync.objects.filter(bucket=bucket).exclude(backfill=[]).exists():
-            exported["ties"].append(copies.BACKFILL)
         if self._is_blocked():
             exported["ties"].append(replicas.BLOCKED)
         return exported
 
-    def _begin_mirroring(self, is_final: bool, has_sent_backfill: bool) -> Any:
+    def _has_earlier_release(self) -> bool:
+        """As far as the other cell's last answer says."""
+        answered = Mirror.objects.filter(pk=self.mirror.pk).exclude(peer_incarnation="")
+        return answered.filter(sends_destinations=False).exists()
+
+    def _begin_mirroring(self, is_final: bool) -> Any:
         mirror, rows = self.mirror, Mirror.objects.filter(pk=self.mirror.pk)
         home = {"home": self.here.cell, "epoch": mirrors.epoch_of(mirror.bucket_id)}
         if rows.filter(went_back=True).exists():
             self.call(copies.send_back, bucket_id=mirror.bucket_id, **home)
             rows.update(went_back=False, **tracking.comparing_again())
         standby, exported = mirrors.standby_of(mirror.bucket_id), self.export_settings()
+        self._has_links = bool(exported["replication_links"])
         exported["ignores_ties"] = standby is not None and standby.ignores_ties
-        exported["has_sent_backfill"] = has_sent_backfill
         if is_final and (compared := rows.filter(scan__isnull=True).first()):
             exported["compared"] = compared.peer_incarnation
         answer = self.call(
@@ -409,9 +436,7 @@ class Sender:
             standby=standby.cell if standby else "",
             bucket_settings=exported,
         )
-        self.awaits_backfill = answer.get("awaits_backfill", False)
-        self.ties = exported["ties"] + [copies.BACKFILL] * self.awaits_backfill
-        self.is_withheld = answer.get("is_withheld", False)
+        self.ties, self.is_withheld = exported["ties"], answer.get("is_withheld", False)
         self.is_standby = answer.get("is_standby", True)
         if standby == mirror:
             sent = settings_merge.digests(exported)

@@ -7,6 +7,7 @@ lifecycle rules, stay dormant until the copy becomes the home.
 from __future__ import annotations
 
 from collections.abc import Iterator
+from itertools import zip_longest
 from typing import Any
 from uuid import UUID
 
@@ -23,7 +24,6 @@ from buckets.configuration.replication import ReplicationConfiguration, parse_de
 from buckets.containers import open_key, seal_key
 from buckets.models import Bucket, BucketDocument, TempUrlKey
 from buckets.storage_classes import REGISTERED, check_transitions, with_built_in
-from buckets.values import BucketView
 from objstore_core.base.errors import StoreError
 from objstore_core.django_helpers import statements
 from objstore_core.kms import control as kms
@@ -32,10 +32,8 @@ from objstore_features.events.models import EventTarget
 from objstore_features.inventory.models import InventoryReport
 from objstore_features.namespace.directory import arns
 from objstore_features.namespace.models import Holding
-from objstore_features.replication.models import Link, Remote, Transfer
-from objstore_features.replication.peers import claims
-from objstore_features.replication.transfers import backlog, links
-from objstore_features.replication.transfers.scopes import with_scopes
+from objstore_features.replication.models import Remote
+from objstore_features.replication.transfers import backlog, handover
 
 Settings = dict[str, Any]
 
@@ -61,18 +59,21 @@ def export(bucket: Bucket) -> Settings:
     documents = dict(bucket.documents.exclude(kind=directory.ROLE).values_list("kind", "body"))
     keys = TempUrlKey.objects.filter(bucket=bucket).values(*_KEY_COLUMNS, "secret")
     holding = Holding.objects.filter(pk=bucket.id).first() or Holding()
+    dormant, deletes = holding.dormant | _active(bucket), _waiting_deletes(bucket, holding)
     return {
         "revision": bucket.revision,
         "at": statements.one("SELECT clock_timestamp()").timestamp(),
         "changed": {row.kind: row.changed.timestamp() for row in bucket.documents.defer("body")},
-        "replication_deletes": _waiting_deletes(bucket, holding),
+        "replication_deletes": [one[:4] for one in deletes],
+        "deleted_copies": [one[4:] for one in deletes],
+        "replication_links": _link_ids(bucket, holding, dormant),
         "bucket": {name: getattr(bucket, name) for name in _COLUMNS},
         "storage_policy": control.FOLLOW_DEFAULT
         if bucket.follows_default
         else bucket.storage_policy,
         "documents": {kind: body for kind, body in documents.items() if kind not in DORMANT_KINDS},
         "principals": arns.bindings_of(policy) if (policy := documents.get(_POLICY)) else None,
-        "dormant": holding.dormant | _active(bucket),
+        "dormant": dormant,
         "temp_url_keys": [
             key | {"secret": open_key(key["id"], key["secret"]).hex()} for key in keys
         ],
@@ -108,35 +109,31 @@ def apply(bucket: Bucket, settings: Settings) -> None:
     Holding.objects.filter(pk=bucket.id).update(
         dormant=settings["dormant"],
         home_settings=received,
-        replication_deletes=settings.get("replication_deletes") or None,
+        replication_deletes=deletes_of(settings) or None,
+        replication_links=settings.get("replication_links"),
     )
-
-
-def record_scopes(bucket: Bucket, starts: dict[str, int | None]) -> None:
-    """For a home's replication rules of an earlier release. The caller holds the bucket's lock."""
-    if rules := backlog.rules_of(bucket.id):
-        body = with_scopes(BucketView.of(bucket), rules, starts).dumps()
-        bucket.documents.filter(kind=rules.KIND).update(body=body)
 
 
 def suspend(bucket: Bucket) -> None:
     """At a home that stops being one."""
     backlog.lock()
     holding = Holding.objects.get(pk=bucket.id)
+    dormant = holding.dormant | _active(bucket)
     Holding.objects.filter(pk=bucket.id).update(
-        dormant=holding.dormant | _active(bucket),
+        dormant=dormant,
+        replication_links=_link_ids(bucket, holding, dormant),
         replication_deletes=_waiting_deletes(bucket, holding) or None,
     )
     Bucket.objects.filter(pk=bucket.pk, needs_lease=True).update(needs_lease=None)
     bucket.documents.filter(kind__in=DORMANT_KINDS).delete()
     InventoryReport.objects.filter(bucket=bucket).delete()
-    Link.objects.filter(bucket=bucket).delete()
+    handover.remove_links(bucket)
 
 
 def resume(bucket: Bucket) -> None:
     """At a new home. A setting that needs something which this cell lacks stays dormant."""
-    dormant, waiting = Holding.objects.get(pk=bucket.id).dormant, {}
-    for kind, body in dormant.items():
+    holding, waiting = Holding.objects.get(pk=bucket.id), {}
+    for kind, body in holding.dormant.items():
         if kind == INVENTORY:
             for report in body:
                 named = {"bucket": bucket, "name": report.pop("name")}
@@ -147,7 +144,7 @@ def resume(bucket: Bucket) -> None:
             waiting[kind] = body
         else:
             try:
-                _wake(bucket, kind, body)
+                _wake(bucket, kind, body, holding)
             except StoreError:  # another tenant of this cell replicates to that destination
                 waiting[kind] = body
     holdings = Holding.objects.filter(pk=bucket.id)
@@ -155,22 +152,18 @@ def resume(bucket: Bucket) -> None:
     if ReplicationConfiguration.KIND not in waiting:
         queue_deletes(bucket, holdings.get().replication_deletes or [])
         holdings.update(replication_deletes=None)
+        handover.settle_without_rules(bucket)
 
 
 def queue_deletes(bucket: Bucket, deletes: list[list[Any]]) -> None:
     """Those that a former home's replication had not sent. The rest follows from the versions."""
-    by_destination = {link.destination: link for link in Link.objects.filter(bucket=bucket)}
-    Transfer.objects.bulk_create(
-        Transfer(
-            link=by_destination[destination],
-            action=Transfer.Action.DELETE,
-            key=key,
-            version_id=version_id,
-            is_marker=is_marker,
-        )
-        for destination, key, version_id, is_marker in deletes
-        if destination in by_destination
-    )
+    handover.queue_deletes(bucket, deletes)
+
+
+def deletes_of(settings: Settings) -> list[handover.Delete]:
+    """The waiting deletes. Earlier releases expect four fields, so the fifth travels apart."""
+    deletes, rest = settings.get("replication_deletes") or [], settings.get("deleted_copies", ())
+    return [[*one, *more] for one, more in zip_longest(deletes, rest, fillvalue=())]
 
 
 def missing(tenant_id: UUID, documents: dict[str, Any]) -> list[str]:
@@ -209,11 +202,14 @@ def _missing_for(tenant_id: UUID, kind: str, body: Any) -> Iterator[str]:
             yield f"a storage class of the lifecycle rules ({error.message})"
 
 
-def _waiting_deletes(bucket: Bucket, holding: Holding) -> list[list[Any]]:
-    rows = Transfer.objects.filter(link__bucket=bucket, action=Transfer.Action.DELETE)
-    found = rows.order_by("id").values_list("link__destination", "key", "version_id", "is_marker")
-    own = [[to, key, str(id_), is_marker] for to, key, id_, is_marker in found[:MAX_DELETES]]
-    return [*(holding.replication_deletes or ()), *own]
+def _waiting_deletes(bucket: Bucket, holding: Holding) -> list[handover.Delete]:
+    return [*(holding.replication_deletes or ()), *handover.waiting_deletes(bucket, MAX_DELETES)]
+
+
+def _link_ids(bucket: Bucket, holding: Holding, dormant: dict[str, Any]) -> dict[str, str] | None:
+    if ReplicationConfiguration.KIND not in dormant:
+        return None
+    return handover.link_ids(bucket) or holding.replication_links
 
 
 def _active(bucket: Bucket) -> dict[str, Any]:
@@ -234,17 +230,8 @@ def put_document(bucket: Bucket, kind: str, body: str) -> None:
 
 
 @transaction.atomic
-def _wake(bucket: Bucket, kind: str, body: str) -> None:
+def _wake(bucket: Bucket, kind: str, body: str, holding: Holding) -> None:
     put_document(bucket, kind, body)
     if kind == ReplicationConfiguration.KIND:
-        _link(bucket, ReplicationConfiguration.loads(body))
-
-
-def _link(bucket: Bucket, rules: ReplicationConfiguration) -> None:
-    """An untracked link infers from each version's status whether it still has to be sent."""
-    backlog.start()
-    view = BucketView.of(bucket)
-    for arn in sorted(rules.destinations):
-        fields = {"remote": links.remote_of(view, arn), "is_tracked": False}
-        claims.check(Link.objects.create(bucket=bucket, destination=arn, **fields))
-    backlog.resync(bucket.id)
+        rules = ReplicationConfiguration.loads(body)
+        handover.create_links(bucket, rules, holding.replication_links or {})

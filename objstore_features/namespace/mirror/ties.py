@@ -49,6 +49,15 @@ def of_cdn(bucket: Bucket) -> list[str]:
     return ["it is attached to a CDN, which only its present cell can purge"] if is_attached else []
 
 
+def of_plain_servers(bucket: Bucket) -> list[str]:
+    """For a cell of release 0.5.0 or earlier, which does not keep their ids of the versions."""
+    plain = Link.objects.filter(bucket=bucket, remote__is_objstore=False)
+    return [
+        f"until that cell is upgraded, deletes and tags of its versions would not reach {name}"
+        for name in sorted(set(plain.values_list("remote__name", flat=True)))
+    ]
+
+
 def require_copyable(bucket: Bucket, cell: str) -> None:
     """Refuse a move or a standby for a reason that an operator cannot override."""
     if of_cdn(bucket):
@@ -66,10 +75,6 @@ def _unmet(bucket: Bucket, ties: list[Tie], is_there: Q) -> list[str]:
 
 def _needs(bucket: Bucket) -> Iterator[Tie]:
     yield from (Tie(target, text) for _, target, text in _targets(*[Q(bucket=bucket)] * 3))
-    for link in Link.objects.filter(bucket=bucket, remote__is_objstore=False).defer("report"):
-        yield Tie(
-            "", f"deletes and tags of its present versions would no longer reach {link.remote}"
-        )
 
 
 def _is_needed_for(bucket: Bucket) -> Iterator[Tie]:

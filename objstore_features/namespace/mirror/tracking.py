@@ -21,13 +21,20 @@ FROM_THE_START: dict[str, Any] = {"key": "", "rank": 0}
 
 _RECORD = """
 INSERT INTO namespace_pending AS p (mirror_id, item_id, kind, key, size, since)
-SELECT m.id, x.id, min(x.kind), min(coalesce(c.key, '')),
+SELECT m.id, x.id, min(x.kind), min(coalesce(c.key, t.key, '')),
        max(CASE WHEN c.kind IN ('put', 'complete', 'part') THEN (c.body ->> 'size')::bigint
                 ELSE 0 END),
        min(c.at)
 FROM change c
+-- A transfer to one destination can begin or end without a change of its version's status.
+LEFT JOIN LATERAL (
+    SELECT id, bucket_id, key FROM version
+     WHERE c.kind = 'configuration' AND c.body ->> 'table' = 'replication_transfer'
+       AND c.body -> 'row' ->> 'action' <> 'delete'
+       AND same(id, (c.body -> 'row' ->> 'version_id')::uuid) OFFSET 0
+) t ON true
 CROSS JOIN LATERAL (
-    SELECT mirror_bucket_of(c.bucket_id, c.kind, c.body)
+    SELECT mirror_bucket_of(coalesce(c.bucket_id, t.bucket_id), c.kind, c.body)
     -- A KMS key may have been disabled.
     UNION ALL SELECT DISTINCT bucket_id FROM namespace_mirror
      WHERE c.kind = 'configuration' AND c.body ->> 'table' = 'kms_key'
@@ -39,7 +46,8 @@ CROSS JOIN LATERAL (
     UNION ALL SELECT (c.body ->> 'id')::uuid, 'upload' WHERE c.kind = 'upload'
     UNION ALL SELECT (c.body ->> 'upload_id')::uuid, 'upload'
      WHERE c.kind IN ('part', 'complete', 'abort')
-    UNION ALL SELECT b.id, 'settings' WHERE c.kind = 'configuration'
+    UNION ALL SELECT t.id, 'version' WHERE t.id IS NOT NULL
+    UNION ALL SELECT b.id, 'settings' WHERE c.kind = 'configuration' AND t.id IS NULL
 ) x (id, kind)
 WHERE (c.xid, c.id) > (%(from_xid)s::text::xid8, %(from_id)s)
   AND (c.xid, c.id) <= (%(to_xid)s::text::xid8, %(to_id)s)

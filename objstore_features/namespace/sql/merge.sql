@@ -195,7 +195,13 @@ BEGIN
         END IF;
         replaced := remove_version(newest, moment);
     END IF;
-    result := commit_replica(body, versioning, moment);
+    -- Replication starts afresh with a version that had failed.
+    result := commit_replica(
+        body || CASE WHEN sent.replication = 'FAILED' THEN '{"replication": "PENDING"}' ELSE '{}' END::jsonb,
+        versioning, moment);
+    IF result.outcome = 'done' AND sent.replication IS NOT NULL THEN
+        PERFORM merge_handover(v, body -> 'destinations') FROM version v WHERE same(id, sent.id);
+    END IF;
     -- Nor did this cell's jobs know of the version that has just arrived.
     SELECT * INTO newest FROM version
     WHERE same(bucket_id, sent.bucket_id) AND same(key, sent.key) AND rank < -result.seq ORDER BY rank DESC LIMIT 1;

@@ -204,7 +204,7 @@ BEGIN
                 (SELECT v FROM null_version((body ->> 'bucket_id')::uuid, body ->> 'key') v), result);
         END IF;
     ELSIF the_action = 'amend' AND old.id IS NOT NULL THEN
-        result.objects := mirror_amend(old, (body -> 'row') - 'id');
+        result.objects := mirror_amend(old, (body -> 'row') - 'id' - 'destinations');
     ELSIF the_action = 'amend' THEN
         result.outcome := 'absent';
     ELSIF old.id IS NULL THEN
@@ -216,6 +216,9 @@ BEGIN
         ELSE
             result := mirror_put(jsonb_populate_record(NULL::version, sent), extents, result);
         END IF;
+    END IF;
+    IF sent ? 'destinations' AND result.outcome = 'done' AND (the_action = 'amend' OR the_action = 'put' AND old.id IS NULL) THEN
+        PERFORM put_handover((body ->> 'bucket_id')::uuid, (sent ->> 'id')::uuid, sent -> 'destinations');
     END IF;
     IF body ? 'dates' AND result.outcome = 'done' THEN
         PERFORM mirror_date((body ->> 'bucket_id')::uuid, body ->> 'key', body -> 'dates');

@@ -7,7 +7,6 @@ from collections.abc import Callable
 from dataclasses import replace
 
 from buckets.configuration.replication import ReplicationConfiguration, ReplicationRule
-from buckets.configuration.replication_scopes import with_older_versions
 from buckets.models import ENABLED
 from buckets.values import BucketView
 from objects.access import authorization
@@ -17,7 +16,6 @@ from objects.metadata.found import Found
 from objects.store import Store
 from objects.values.client import Client
 from objstore_core.base.errors import InvalidArgument, InvalidRequest
-from objstore_core.django_helpers import statements
 from objstore_core.tenants.delegation import Delegation
 from objstore_core.tenants.iam import delegating
 from objstore_core.tenants.iam.actors import connection_keys
@@ -30,7 +28,6 @@ from objstore_features.replication.access.principal import is_author
 from objstore_features.replication.models import Link
 from objstore_features.replication.peers import claims
 from objstore_features.replication.transfers import backlog, links, table_files
-from objstore_features.replication.transfers.scopes import link_starts, with_scopes
 
 # Gets the present rules under the bucket's lock, and raises to prevent the change.
 Precondition = Callable[[ReplicationConfiguration | None], None]
@@ -76,7 +73,6 @@ def _replace(
     rules: ReplicationConfiguration | None,
     precondition: Precondition | None,
 ) -> None:
-    starts = link_starts(found.bucket.id) if rules and found.bucket else {}
     with bucket_changes.changing(found) as bucket:
         before = bucket.configuration.get(ReplicationConfiguration)
         if precondition is not None:
@@ -88,14 +84,7 @@ def _replace(
             run_as = _delegation(found.caller, client, bucket, rules.role)
             _check(run_as, bucket, rules)
             backlog.start()
-            # The database's clock also dates the versions.
-            now = statements.one("SELECT clock_timestamp()")
-            scopes = rules.scopes_after(
-                before and with_scopes(bucket, before, starts), int(now.timestamp())
-            )
-            for arn in table_files.destinations(bucket, rules):
-                scopes = with_older_versions(scopes, arn)
-            bucket_changes.configure(found, replace(rules, run_as=run_as, scopes=scopes))
+            bucket_changes.configure(found, replace(rules, run_as=run_as))
         wanted = rules.destinations if rules else set()
         present = Link.objects.filter(bucket_id=bucket.id)
         removed, _ = present.exclude(destination__in=wanted).delete()

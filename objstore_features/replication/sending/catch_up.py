@@ -15,10 +15,10 @@ from django.db import transaction
 from django.db.models import Q, QuerySet
 from django.db.models.functions import Now
 
-from buckets.configuration.replication import REPLICA, ReplicationConfiguration
+from buckets.configuration.replication import COMPLETED, REPLICA, ReplicationConfiguration
 from objstore_core.django_helpers import statements
 from objstore_features.replication.formats.inventory import Entry, Report
-from objstore_features.replication.models import Link, Transfer
+from objstore_features.replication.models import NEW_LINK, Link, Transfer
 from objstore_features.replication.sending.compare import Comparison
 from objstore_features.replication.targets.objstore import ObjstoreTarget
 from objstore_features.replication.transfers import backlog
@@ -41,6 +41,7 @@ _DELETE_AGAIN = """
                         WHERE link_id = %(link)s AND version_id = e.identity AND action = 'delete')
     RETURNING key, version_id
 """
+_SELECT = "SELECT select_version(%s, id) FROM version WHERE among(id, %s)"
 _SENDS_MODIFICATIONS = """
     SELECT FROM version v WHERE id = %s AND %s NOT IN (SELECT links_without_modifications(v))
 """
@@ -69,6 +70,7 @@ class CatchUp(Comparison):
         self._remote, self._may_list = target, may_list
         self._may_be_there = not may_list
         self._extra: list[Entry] = []
+        self._sent_earlier: list[UUID] = []
 
     def _theirs(self, after: str) -> Iterator[Entry]:
         return self._remote.entries(after, with_amendments=True) if self._may_list else iter(())
@@ -78,12 +80,20 @@ class CatchUp(Comparison):
         there = {one.identity: one for one in theirs}
         for entry in ours:
             other = there.pop(entry.identity, None)
+            if other is not None and self._was_sent_earlier(entry):
+                self._sent_earlier.append(UUID(entry.id))
+                self._selected.add(entry.id)
             if other is None or other.amendments == entry.amendments:
                 continue
             if self._is_expected(entry) or self._returns_protection(entry, other):
                 # The destination keeps whichever change is later.
                 self._needed.setdefault(entry, Transfer.Action.AMEND)
         self._extra += there.values()
+
+    def _was_sent_earlier(self, entry: Entry) -> bool:
+        """Of a version that the destination has: whether a former link may have sent it."""
+        is_unclaimed = entry.status == COMPLETED and entry.id not in self._selected
+        return self._link.history == NEW_LINK and is_unclaimed and self._matches(entry)
 
     def _returns_protection(self, entry: Entry, other: Entry) -> bool:
         """Whether to send the lock and ACL of a replica to where it may have been written.
@@ -104,6 +114,11 @@ class CatchUp(Comparison):
             self._found(problem, entry, Transfer.Action.PUT)
 
     def _queue(self) -> None:
+        found, self._sent_earlier = self._sent_earlier, []
+        if found:
+            with transaction.atomic():
+                backlog.lock_keys(found, self._link.bucket_id)
+                statements.rows(_SELECT, self._link.id, found)
         super()._queue()
         extra, self._extra = self._extra, []
         if extra:

@@ -60,38 +60,33 @@ CREATE OR REPLACE FUNCTION is_plain_link(the_link uuid) RETURNS boolean LANGUAGE
                    WHERE l.id = the_link AND NOT r.is_objstore)
 $$;
 
--- The links for which a filter that matches the version applied when it was written (replication_scopes.py).
--- Its id begins with a time too, which is the later one for an imported version.
-CREATE OR REPLACE FUNCTION links_in_scope(v version) RETURNS SETOF uuid LANGUAGE sql STABLE AS $$
-    SELECT l.id
-    FROM (SELECT body::jsonb -> 'scopes' AS scopes FROM bucket_document
-          WHERE bucket_id = v.bucket_id AND kind = 'replication' OFFSET 0) d, replication_link l
-    WHERE l.bucket_id = v.bucket_id AND (d.scopes IS NULL OR EXISTS (
-        SELECT FROM jsonb_to_recordset(d.scopes) s (destination text, prefix text, tags jsonb, since bigint, until bigint),
-                    unnest(ARRAY[floor(extract(epoch FROM v.last_modified))::bigint,
-                                 ('x' || left(replace(v.id::text, '-', ''), 12))::bit(48)::bigint / 1000]) written
-        WHERE s.destination = l.destination AND starts_with(v.key, s.prefix)
-          AND (v.tags @> s.tags OR v.amended_at IS NOT NULL)  -- it may have had other tags then
-          AND written BETWEEN coalesce(s.since, written) AND coalesce(s.until, written)))
-$$;
-
--- Infer the selections of a version that an earlier release or another cell handled. It has one status for all links.
+-- Take over a version that another cell or an earlier release handled. Without a handover, its selections have to be
+-- inferred from its one status for all links.
 CREATE OR REPLACE FUNCTION adopt_version(v version) RETURNS void LANGUAGE plpgsql AS $$
 DECLARE
+    is_inherited boolean;
     queued uuid[];
-    in_scope uuid[];
+    upgraded uuid[];
     links uuid[];
     the_link uuid;
 BEGIN
-    IF v.replication = 'REPLICA'
-       OR NOT EXISTS (SELECT FROM replication_link WHERE bucket_id = v.bucket_id AND NOT is_tracked)
-       -- At a former home, it still has selections for links that are gone.
-       OR EXISTS (SELECT FROM replication_selection s WHERE s.version_id = v.id
-                     AND EXISTS (SELECT FROM replication_link l WHERE l.id = s.link_id OFFSET 0)) THEN
+    PERFORM take_handover(v);
+    SELECT bool_or(l.is_inherited), array_agg(l.id) FILTER (WHERE l.history = '') INTO is_inherited, upgraded
+    FROM replication_link l WHERE l.bucket_id = v.bucket_id AND NOT l.is_tracked;
+    IF is_inherited IS NULL OR v.replication = 'REPLICA' OR EXISTS (
+        -- If the links have new ids, a former home's selections say nothing about them.
+        SELECT FROM replication_selection s WHERE s.version_id = v.id
+           AND (is_inherited OR EXISTS (SELECT FROM replication_link l WHERE l.id = s.link_id OFFSET 0))
+    ) THEN
         RETURN;
     END IF;
     queued := ARRAY(SELECT link_id FROM replication_transfer WHERE version_id = v.id AND action <> 'delete');
-    links := queued || ARRAY(SELECT link_id FROM wanted_links(v, v.tags) WHERE NOT is_tracked);
+    -- Only the links of release 0.2.0 select what does not wait. Otherwise a destination could get versions from
+    -- before its rule. The first catch-up selects those that it has.
+    links := ARRAY(
+        SELECT link_id FROM (SELECT unnest(queued) UNION ALL
+                             SELECT link_id FROM wanted_links(v, v.tags) WHERE NOT is_tracked) wanted (link_id)
+        WHERE v.replication IN ('PENDING', 'FAILED') OR link_id = ANY (upgraded));
     IF v.replication IS NULL THEN
         -- A marker that the rule would have sent if a user had made it. Ids begin with their time.
         IF v.is_marker AND v.id > ANY (links)
@@ -100,11 +95,6 @@ BEGIN
             PERFORM revise_version(v, jsonb_build_object('headers', lifecycle_marker_headers()));
         END IF;
         RETURN;
-    END IF;
-    -- A destination that was added later has no claim to it. If it waits, though, some destination has.
-    in_scope := ARRAY(SELECT links_in_scope(v));
-    IF v.replication = 'COMPLETED' OR links && (queued || in_scope) THEN
-        links := ARRAY(SELECT id FROM unnest(links) id WHERE id = ANY (queued || in_scope));
     END IF;
     -- Its tags may have changed since it was sent. Its status does not say where it went, but a replica's id does.
     links := links || ARRAY(
@@ -133,12 +123,13 @@ DECLARE
     the_action text := 'put';
     links uuid[] := ARRAY(SELECT id FROM replication_link WHERE bucket_id = NEW.bucket_id);
 BEGIN
-    -- Only an import comes with an ordinal. If it brings a deleted version back, destinations have tombstones.
+    -- Only an import or a merge comes with an ordinal. If it brings a deleted version back, destinations have tombstones.
     IF NEW.ordinal IS NOT NULL AND has_tombstone(NEW.bucket_id, NEW.key, coalesce(NEW.source_id, NEW.id)) THEN
         the_action := 'repair';
     END IF;
-    -- Its status says that some link wants it. Parsing 1,000 rules to learn which would take milliseconds.
-    IF cardinality(links) > 1 THEN
+    -- Its status says that some link wants it, unless another cell set it. Parsing 1,000 rules to learn which would
+    -- take milliseconds.
+    IF cardinality(links) > 1 OR NEW.ordinal IS NOT NULL THEN
         links := ARRAY(SELECT link_id FROM wanted_links(NEW, NEW.tags));
     END IF;
     FOREACH the_link IN ARRAY links LOOP
@@ -160,13 +151,12 @@ $$;
 -- The trigger of changed tags, ACL or lock. They go wherever the version went, whatever the rules say by now.
 CREATE OR REPLACE FUNCTION replicate_amend() RETURNS trigger LANGUAGE plpgsql AS $$
 BEGIN
+    PERFORM adopt_version(OLD);
     IF NEW.replication = 'REPLICA' THEN
         -- Its source may be any destination whose rule matches it, or once did.
         PERFORM select_version(link_id, NEW.id) FROM (
             SELECT link_id FROM wanted_links(OLD, OLD.tags)
             UNION SELECT link_id FROM wanted_links(NEW, NEW.tags)) links;
-    ELSE
-        PERFORM adopt_version(OLD);
     END IF;
     IF current_origin() <> 'replication' THEN
         PERFORM queue_transfer(link_id, 'amend', NEW, false) FROM (
@@ -189,6 +179,8 @@ DECLARE
     is_expired boolean := current_operation() = 'lifecycle';
     waiting record;
 BEGIN
+    PERFORM take_handover(OLD);
+    DELETE FROM replication_handover WHERE version_id = OLD.id;
     IF is_expired AND OLD.is_marker AND OLD.is_latest THEN
         PERFORM record_tombstone(OLD.bucket_id, OLD.key, identity, jsonb_build_object(
             'id', identity, 'last_modified', OLD.last_modified, 'ordinal', coalesce(OLD.ordinal, 0)));
@@ -282,6 +274,8 @@ BEGIN
     IF NOT FOUND THEN
         RETURN;
     END IF;
+    PERFORM adopt_version(v);
+    DELETE FROM replication_handover WHERE version_id = v.id;  -- if no link is left to take it
     DELETE FROM replication_selection s
     WHERE s.version_id = v.id AND NOT EXISTS (SELECT FROM replication_link l WHERE l.id = s.link_id OFFSET 0);
     IF NOT FOUND THEN
@@ -291,7 +285,6 @@ BEGIN
             PERFORM queue_transfer(link_id, 'put', v, true) FROM replication_selection WHERE version_id = v.id;
         END IF;
     END IF;
-    PERFORM adopt_version(v);
     IF v.replication IS DISTINCT FROM 'REPLICA' AND backfill <> '{}' THEN
         SELECT * INTO v FROM version WHERE same(id, the_version);
         FOR the_link IN SELECT link_id FROM wanted_links(v, v.tags)

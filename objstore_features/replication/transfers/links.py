@@ -3,7 +3,6 @@
 from __future__ import annotations
 
 from collections.abc import Iterable
-from dataclasses import replace
 from datetime import datetime
 from typing import Any
 from uuid import UUID
@@ -11,9 +10,8 @@ from uuid import UUID
 from django.db import transaction
 from django.db.models import Count, F, Min, Q, QuerySet, Sum
 
-from buckets import control, directory
+from buckets import directory
 from buckets.configuration.replication import ReplicationConfiguration, parse_destination
-from buckets.configuration.replication_scopes import with_older_versions
 from buckets.models import ENABLED
 from buckets.values import BucketView
 from objstore_core.base import clock
@@ -27,7 +25,6 @@ from objstore_core.tenants.delegation import Delegation
 from objstore_core.tenants.iam import delegating
 from objstore_features.replication.models import Link, Remote, Transfer
 from objstore_features.replication.transfers import backlog
-from objstore_features.replication.transfers.scopes import link_starts, with_scopes
 
 
 def delegation_of(bucket: BucketView) -> Delegation:
@@ -77,8 +74,6 @@ def verify(
     # A worker of an earlier release does not know this mode, and so repairs nothing.
     mode += f"@{int(since.timestamp())}" if since else ""
     with transaction.atomic():
-        if repair and everything and user_id is None:
-            _include_older_versions(link, int(since.timestamp()) if since else None, actor)
         subject = f"{link.id}:{mode}{':all' if everything else ''}"
         subject += f":{user_id}" if user_id else ""
         enqueue(REPLICATION_VERIFY, subject)
@@ -92,18 +87,6 @@ def verify(
             tenant_id=link.bucket.tenant_id,
         )
         return Job.objects.get(family=REPLICATION_VERIFY.name, key=subject)
-
-
-def _include_older_versions(link: Link, since: int | None, actor: str) -> None:
-    starts = link_starts(link.bucket_id)
-    with control.locked(link.bucket_id) as bucket:
-        stored = backlog.rules_of(link.bucket_id)
-        rules = stored and with_scopes(BucketView.of(bucket), stored, starts)
-        if stored is None or rules is None or rules.scopes is None:
-            return
-        if (scopes := with_older_versions(rules.scopes, link.destination, since)) != stored.scopes:
-            body = replace(rules, scopes=scopes).dumps()
-            control.put_document(link.bucket_id, rules.KIND, body, actor=actor)
 
 
 def status(link: Link) -> dict[str, Any]:

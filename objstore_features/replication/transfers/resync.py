@@ -44,6 +44,9 @@ def _step(request: Resync, key: str, rank: int, tables: TableFiles) -> tuple[str
         return None
     ids = [row[0] for row in rows]
     backlog.lock_keys(ids, bucket_id)
+    # Without links, the pass would forget what waits. Another begins when the rules apply again.
+    if statements.one("SELECT has_dormant_replication(%s)", bucket_id):
+        return None
     backfill = [
         link.id
         for link in Link.objects.filter(bucket_id=bucket_id).defer("report")

@@ -54,13 +54,16 @@ TABLES = {
     **dict.fromkeys(("usage", "access_summary", "event_subscription"), "Derived again."),
     **dict.fromkeys(("namespace_holding", "namespace_mirror"), "This cell's part in the copying."),
     **dict.fromkeys(("cdn_attachment", "cdn_purge"), "A bucket with a CDN is refused."),
+    "replication_link": "Made again from the rules, with the ids that are sent as settings.",
+    "replication_resync": "Every new home makes a pass.",
     **dict.fromkeys(
-        ("replication_link", "replication_selection", "replication_resync"),
-        "Made again from the rules and the versions' status.",
+        ("replication_selection", "replication_handover"), "Sent with the versions (handover.py)."
     ),
-    "replication_transfer": "Deletes are sent as settings, and the rest follows from the versions.",
+    **dict.fromkeys(
+        ("replication_transfer", "replication_plain_replica"),
+        "Those of deleted versions are sent as settings, and the others with the versions.",
+    ),
     "object_rename": "Serves the retries and the senders of the cell that made the rename.",
-    "replication_plain_replica": "A tie, which an operator must accept.",
     **dict.fromkeys(
         ("import_item", "import_version"), "An import runs in one cell, and is started again."
     ),

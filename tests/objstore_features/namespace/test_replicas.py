@@ -11,7 +11,6 @@ from objstore_features.namespace.mirror import replicas
 from objstore_features.namespace.mirror.sender import Sender
 from objstore_features.namespace.models import Holding, Mirror, PendingItem
 from objstore_features.namespace.transport import calls
-from objstore_features.replication.transfers import backlog
 from tests.support.armed_cell import add_bucket, arm
 
 REQUESTS = [placing.set_standby, placing.move_bucket]
@@ -121,12 +120,3 @@ def test_a_cell_names_another_bucket_but_not_its_copy_of_the_same_one(photos):
 
     assert replicas.find_other_bucket(str(new_id()), ids) == "photos"
     assert replicas.find_other_bucket(str(photos.id), ids) is None
-
-
-@pytest.mark.parametrize("backfill", [[], ["arn:aws:s3:::backup"]])
-def test_an_unfinished_backfill_is_an_obstacle(photos, west, backfill):
-    placing.set_standby("photos", "west", "operator", ignore_ties=True)
-    sender = Sender(membership.require(), Mirror.objects.get(), "west", merges=False)
-    backlog.resync(photos.id, backfill)
-
-    assert len(sender.export_settings()["ties"]) == len(backfill)

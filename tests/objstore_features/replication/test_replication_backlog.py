@@ -312,7 +312,7 @@ def test_a_link_of_an_earlier_release_is_adopted(api, s3, versioned, target, is_
     for table in ("replication_selection", "replication_tombstone", "listing_position"):
         statements.changed(f"DELETE FROM {table}")
     one = Link.objects.get()
-    Link.objects.update(is_tracked=False)
+    Link.objects.update(is_tracked=False, history="")
     enqueue(REPLICATION_VERIFY, f"{one.id}:resync")
     enqueue(REPLICATION_RESYNC, one.bucket_id)
     list(replication_resync(str(one.bucket_id), [3, "zzz"], None))

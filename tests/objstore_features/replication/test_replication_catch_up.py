@@ -15,10 +15,11 @@ from objstore_core.jobs import instance
 from objstore_core.jobs.models import Job, OutsidePlace, StoreInstance
 from objstore_core.jobs.step import NotYet
 from objstore_features.replication.formats.manifest import HISTORY_HEADER
-from objstore_features.replication.models import Link, Tombstone, Transfer
+from objstore_features.replication.models import Link, Selection, Tombstone, Transfer
 from objstore_features.replication.transfers import links
 from tests.support.commands import run_json
 from tests.support.front import error, serving, to_site
+from tests.support.in_process.new_cell import EARLIER, change_home
 from tests.support.in_process.replicating import DELETES, link, own_remote, run, versions
 from workers.handlers.replicas.replication_catch_up import replication_catch_up
 from workers.helpers import outside
@@ -112,6 +113,23 @@ def front(site):
     Link.objects.all().delete()
     Job.objects.filter(family="replication_catch_up").delete()
     statements.changed("DELETE FROM journal_state")
+
+
+def test_a_home_without_handovers_selects_only_what_the_destination_has(api, s3, front):
+    pair = Pair(api, s3, front)
+    pair.put("there")
+    pair.sync()
+    pair.put("sent elsewhere")
+    Transfer.objects.all().delete()
+    versions(pair.source).update(replication="COMPLETED")
+    change_home(pair.source, EARLIER)
+    pair.link = Link.objects.get()
+
+    pair.sync()
+
+    assert [one.key for one in versions(pair.target)] == ["there"]
+    selected = Selection.objects.get(link=pair.link)
+    assert selected.version_id == versions(pair.source).get(key="there").id
 
 
 def test_lost_versions_deletes_and_locks_are_sent_again(api, s3, front):

@@ -1,32 +1,24 @@
-"""After a move or a failover, the links are new, and infer what each version is due."""
+"""After a move or a failover, each version still goes to its own destinations, and to no others."""
 
-import json
-import time
-from dataclasses import replace
-from datetime import UTC, datetime
-
+import orjson
 import pytest
 
-from buckets import control
-from buckets.configuration.replication import ReplicationConfiguration, ReplicationRule
-from buckets.configuration.replication_scopes import MAX_ENDED, Scope
 from buckets.models import Bucket
-from objstore_core.jobs.catalogue import REPLICATION_VERIFY
-from objstore_core.jobs.enqueue import enqueue
-from objstore_features.namespace.mirror import settings
-from objstore_features.replication.models import Link, Selection
+from objstore_core.django_helpers import statements
+from objstore_features.replication.models import Handover, Link, Selection, Transfer
 from objstore_features.replication.transfers import backlog, links
-from objstore_features.replication.transfers.scopes import link_starts
 from tests.objstore_features.replication.test_replication_backlog import (
     TAGGED,
     column,
     put,
     retag,
 )
-from tests.support.in_process.replicating import link, run
+from tests.support.in_process.new_cell import EARLIER, PLACES, change_home, close, reopen
+from tests.support.in_process.replicating import DELETES, link, run, versions
+from tests.support.repository import REPOSITORY
 
-either_home = pytest.mark.parametrize("is_former", [False, True])
-ARN = "arn:aws:s3:::copy"
+each_place = pytest.mark.parametrize("place", PLACES)
+also_earlier = pytest.mark.parametrize("place", [*PLACES, EARLIER])
 
 
 @pytest.fixture
@@ -35,63 +27,49 @@ def targets(api):
     Link.objects.all().delete()
 
 
-def relink(is_former=False):
-    """A former home still has the selections of the links that it had before."""
-    for one in list(Link.objects.all()):
-        one.delete()
-        Link.objects.create(bucket_id=one.bucket_id, destination=one.destination, is_tracked=False)
-        backlog.resync(one.bucket_id)
-    if not is_former:
-        Selection.objects.all().delete()
-
-
-def postpone_last_edit(bucket):
-    """Scopes count in seconds, and a test writes its objects and edits its rules within one."""
-    bucket_id = control.get(bucket).id
-    rules = backlog.rules_of(bucket_id)
-    *older, last = rules.scopes
-    rules = replace(rules, scopes=[*older, replace(last, since=last.since and last.since + 60)])
-    control.put_document(bucket_id, "replication", rules.dumps())
-
-
 def repair(bucket, **options):
     for one in Link.objects.all():
         links.verify(one, actor="test", repair=True, **options)
     run(bucket)
 
 
-@either_home
+def held(bucket):
+    return Handover.objects.filter(bucket_id=Bucket.objects.get(name=bucket).id)
+
+
+@also_earlier
 @pytest.mark.parametrize("is_retagged", [False, True])
-def test_what_was_waiting_is_sent(api, s3, versioned, targets, is_retagged, is_former):
+def test_what_was_waiting_is_sent(api, s3, versioned, targets, is_retagged, place):
     link(api, versioned, (targets[0], {}))
     put(s3, versioned)
-    relink(is_former)
+    change_home(versioned, place)
     if is_retagged:
         retag(s3, versioned, "1")
 
     run(versioned)
 
-    assert column(targets[0], "key") == ["k"]
+    assert column(targets[0], "tags") == [{"t": "1"} if is_retagged else {}]
     assert column(versioned, "replication") == ["COMPLETED"]
+    assert not held(versioned).exists()
 
 
-@either_home
-def test_a_retagged_version_reaches_no_other_tags_destination(
-    api, s3, versioned, targets, is_former
-):
+@also_earlier
+def test_a_retagged_version_reaches_no_other_tags_destination(api, s3, versioned, targets, place):
     link(api, versioned, (targets[0], TAGGED), (targets[1], {"tags": {"t": "2"}}))
     for key in ("k", "unchanged"):
         put(s3, versioned, key, Tagging="t=1")
     retag(s3, versioned, "3")
-    relink(is_former)
+    change_home(versioned, place)
 
     run(versioned)
 
-    assert [column(one, "key") for one in targets] == [["unchanged"], []]
+    arrived = ["unchanged"] if place == EARLIER else ["k", "unchanged"]
+    assert [column(one, "key") for one in targets] == [arrived, []]
 
 
+@each_place
 @pytest.mark.parametrize("edit", ["added", "widened"])
-def test_a_later_rule_gets_no_older_version(api, s3, versioned, targets, edit):
+def test_a_later_rule_gets_no_older_version(api, s3, versioned, targets, edit, place):
     narrow = [(targets[1], {"prefix": "press/"})] if edit == "widened" else []
     link(api, versioned, (targets[0], {}), *narrow)
     put(s3, versioned, "sent")
@@ -99,8 +77,8 @@ def test_a_later_rule_gets_no_older_version(api, s3, versioned, targets, edit):
     for key in ("press/waiting", "waiting"):
         put(s3, versioned, key)
     link(api, versioned, (targets[0], {}), (targets[1], {}))
-    postpone_last_edit(versioned)
-    relink()
+    for _ in range(2):  # the second time, before the first pass
+        change_home(versioned, place)
 
     run(versioned)
     repair(versioned)
@@ -109,112 +87,126 @@ def test_a_later_rule_gets_no_older_version(api, s3, versioned, targets, edit):
     assert column(targets[1], "key") == (["press/waiting"] if narrow else [])
 
 
-def test_a_version_that_is_retagged_for_a_later_rule_is_still_sent(api, s3, versioned, targets):
-    rules = [(targets[0], {}), (targets[1], TAGGED)]
-    link(api, versioned, *rules)
+@also_earlier
+def test_a_rule_gets_nothing_of_the_one_that_it_replaced(api, s3, versioned, targets, place):
+    link(api, versioned, (targets[0], {}))
+    put(s3, versioned, "sent")
+    run(versioned)
+    put(s3, versioned, "waiting")
+    link(api, versioned, (targets[1], {}))
+    if place == EARLIER:
+        run(versioned)
+    change_home(versioned, place)
+
+    run(versioned)
+    repair(versioned)
+
+    assert column(targets[1], "key") == []
+    assert column(versioned, "replication") == ["COMPLETED", None]
+
+
+@each_place
+def test_nothing_stays_pending_if_the_rules_had_just_been_removed(
+    api, s3, versioned, targets, place
+):
+    link(api, versioned, (targets[0], {}))
+    put(s3, versioned)
+    s3.delete_bucket_replication(Bucket=versioned)
+    if place == "copy":  # requests and jobs stay behind
+        statements.changed("DELETE FROM replication_resync")
+        statements.changed("DELETE FROM job WHERE family = 'replication_resync'")
+    change_home(versioned, place)
+
+    run(versioned)
+
+    assert (column(versioned, "replication"), held(versioned).count()) == ([None], 0)
+
+
+@each_place
+def test_changes_follow_a_version_that_no_rule_matches_any_more(api, s3, versioned, targets, place):
+    link(api, versioned, (targets[0], TAGGED))
     put(s3, versioned, Tagging="t=1")
-    link(api, versioned, *rules, (targets[1], {"tags": {"t": "2"}}))
-    postpone_last_edit(versioned)
+    run(versioned)
     retag(s3, versioned, "2")
-    relink()
+    change_home(versioned, place)
+    run(versioned)
+    assert column(targets[0], "tags") == [{"t": "2"}]
+
+    retag(s3, versioned, "3")
+    run(versioned)
+
+    assert column(targets[0], "tags") == [{"t": "3"}]
+
+
+@also_earlier
+def test_an_unfinished_backfill_is_finished(api, s3, versioned, targets, place):
+    link(api, versioned, (targets[0], {}))
+    put(s3, versioned)
+    run(versioned)
+    link(api, versioned, (targets[0], {}), (targets[1], {"existing_objects": True}))
+    statements.changed("DELETE FROM replication_resync")
+    change_home(versioned, place)
 
     run(versioned)
 
     assert [column(one, "key") for one in targets] == [["k"], ["k"]]
 
 
-@pytest.mark.parametrize("since", [None, datetime(2020, 1, 1, tzinfo=UTC)])
-def test_older_versions_that_a_repair_sent_stay_selected(api, s3, versioned, targets, since):
+@each_place
+def test_older_versions_that_a_repair_has_queued_are_sent(api, s3, versioned, targets, place):
     put(s3, versioned, "old")
     link(api, versioned, (targets[0], {}))
-    postpone_last_edit(versioned)
-    repair(versioned, everything=True, since=since)
-    relink()
+    links.verify(Link.objects.get(), actor="test", repair=True, everything=True)
+    run()
+    change_home(versioned, place)
 
     run(versioned)
 
-    assert (column(targets[0], "key"), Selection.objects.count()) == (["old"], 1)
+    assert column(targets[0], "key") == ["old"]
+    assert Selection.objects.filter(link=Link.objects.get()).count() == 1
 
 
-@pytest.mark.parametrize("occasion", ["edit", "mirror"])
-@pytest.mark.parametrize("was_repaired", [False, True])
-def test_rules_of_an_earlier_release_count_from_their_links(
-    api, s3, versioned, targets, was_repaired, occasion
-):
+@each_place
+def test_a_pass_forgets_nothing_while_the_rules_are_dormant(api, s3, versioned, targets, place):
     link(api, versioned, (targets[0], {}))
-    put(s3, versioned, "old")
-    run(versioned)
-    time.sleep(1.1)  # scopes count in seconds
-    link(api, versioned, *(both := [(one, {}) for one in targets]))
-    put(s3, versioned, "new")
-    repair(versioned, everything=was_repaired)
-    bucket = Bucket.objects.get(name=versioned)
-    unscoped = replace(backlog.rules_of(bucket.id), scopes=None)
-    control.put_document(bucket.id, "replication", unscoped.dumps())
-    if occasion == "edit":
-        link(api, versioned, *both)
-    else:
-        settings.record_scopes(bucket, link_starts(bucket.id))
-    relink()
+    put(s3, versioned)
+    close(versioned, place)
+    backlog.resync(Bucket.objects.get(name=versioned).id)
+    run()
+    reopen(versioned)
 
     run(versioned)
-    repair(versioned)
 
-    assert column(targets[1], "key") == ["new"] + ["old"] * was_repaired
-    assert Selection.objects.count() == 3 + was_repaired
+    assert column(targets[0], "key") == ["k"]
 
 
-@pytest.mark.parametrize("mode", ["compare", "repair"])
-def test_a_repair_of_all_versions_leaves_only_its_own_link_undated(api, versioned, targets, mode):
-    link(api, versioned, *((one, {}) for one in targets))
-    first, second = Link.objects.all()
-    unscoped = replace(backlog.rules_of(first.bucket_id), scopes=None)
-    control.put_document(first.bucket_id, "replication", unscoped.dumps())
-    enqueue(REPLICATION_VERIFY, f"{first.id}:{mode}:all")
+def test_a_version_that_is_deleted_leaves_no_handover(api, s3, versioned, targets):
+    link(api, versioned, (targets[0], DELETES))
+    version = put(s3, versioned)
+    close(versioned)
+    assert held(versioned).count() == 1
 
-    starts = link_starts(first.bucket_id)
+    s3.delete_object(Bucket=versioned, Key="k", VersionId=version)
 
-    assert (starts[first.destination] is None) == (mode == "repair")
-    assert starts[second.destination] == pytest.approx(time.time(), abs=600)
+    assert not held(versioned).exists()
 
 
-def edited(before, now, *rules):
-    after = ReplicationConfiguration([ReplicationRule(destination=ARN, **one) for one in rules])
-    stored = replace(after, scopes=after.scopes_after(before, now)).dumps()
-    return ReplicationConfiguration.loads(stored)
+def test_the_golden_state_is_taken_over_and_sent_on_unchanged(api, s3, versioned, targets):
+    golden = orjson.loads((REPOSITORY / "tests/golden/namespace-2.json").read_bytes())
+    [(link_id, state)] = golden["destinations"].items()
+    link(api, versioned, (targets[0], {}))
+    Link.objects.update(id=link_id)
+    put(s3, versioned)
+    version = versions(versioned).get()
+    given = (version.bucket_id, version.id, orjson.dumps({link_id: state}).decode())
+    statements.rows("SELECT put_handover(%s, %s, %s::jsonb)", *given)
+    of_version = "SELECT {}(v)::text FROM version v WHERE id = %s"
 
+    statements.rows(of_version.format("take_handover"), version.id)
 
-def test_scopes_record_when_each_filter_applied():
-    rules = edited(None, 10, {"prefix": "a/"}, {"prefix": "b/"})
-    rules = edited(rules, 20, {"prefix": "a/"}, {"prefix": "b/", "enabled": False})
-    rules = edited(rules, 30, {"prefix": "a/"}, {"prefix": "b/", "existing_objects": True})
-
-    entry = {"destination": ARN, "tags": {}}
-    assert json.loads(rules.dumps())["scopes"] == [
-        entry | {"prefix": "b/", "since": 10, "until": 20},
-        entry | {"prefix": "a/", "since": 10, "until": None},
-        entry | {"prefix": "b/", "since": None, "until": None},
-    ]
-
-
-def test_rules_without_scopes_have_always_applied():
-    earlier = ReplicationConfiguration([ReplicationRule(destination=ARN, prefix="a/")])
-
-    assert "scopes" not in json.loads(earlier.dumps())
-    assert edited(earlier, 10, {"prefix": "a/"}, {"prefix": "b/"}).scopes == [
-        Scope(ARN, "a/", {}),
-        Scope(ARN, "b/", {}, since=10),
-    ]
-
-
-def test_the_oldest_scopes_that_ended_are_merged():
-    rules = edited(None, 10, {"prefix": "old/a"})
-    rules = edited(rules, 20, {"prefix": "old/b", "tags": {"t": "1"}})
-    rules = edited(rules, 30, *({"prefix": f"{n}/"} for n in range(MAX_ENDED)))
-
-    scopes = edited(rules, 40, {"enabled": False}).scopes
-
-    assert scopes == [
-        Scope(ARN, "old/", {}, 10, 30),
-        *(Scope(ARN, f"{n}/", {}, 30, 40) for n in range(MAX_ENDED)),
-    ]
+    assert (
+        list(Transfer.objects.order_by("id").values_list("action", flat=True)) == state["waiting"]
+    )
+    assert not held(versioned).exists()
+    sent_on = statements.one(of_version.format("version_destinations"), version.id)
+    assert orjson.loads(sent_on) == golden["destinations"]

@@ -14,6 +14,7 @@ from objstore_core.jobs.models import FeedCursor
 from objstore_features.replication.models import Link, PlainReplica, Selection, Transfer
 from objstore_features.replication.transfers import backlog, changes, links
 from tests.support.front import error
+from tests.support.in_process.new_cell import PLACES, change_home
 from tests.support.in_process.replicating import (
     DELETES,
     apply_lifecycle,
@@ -235,7 +236,7 @@ def test_an_older_version_is_sent_and_the_order_restored(pair, cause):
         pair.link(existing_objects=True)
     else:
         Selection.objects.all().delete()
-        Link.objects.update(is_tracked=False)
+        Link.objects.update(is_tracked=False, history="")
     pair.run()
     assert pair.there() == [b"newer", None, b"old", b"newer", None]
     assert pair.statuses() == ["COMPLETED"] * 4
@@ -244,6 +245,25 @@ def test_an_older_version_is_sent_and_the_order_restored(pair, cause):
         pair.delete(VersionId=version)
     pair.run()
     assert pair.there() == [b"old"]
+
+
+@pytest.mark.parametrize("place", PLACES)
+def test_a_new_home_knows_the_servers_ids(pair, place):
+    pair.link()
+    before, after, _ = map(pair.put, (b"deleted before", b"deleted after", b"tagged"))
+    pair.run()
+    pair.delete(VersionId=before)
+    pair.s3.put_object_tagging(
+        **pair.where, Tagging={"TagSet": (tags := [{"Key": "t", "Value": "1"}])}
+    )
+    change_home(pair.bucket, place)
+
+    pair.delete(VersionId=after)
+    pair.run()
+
+    assert pair.there() == [b"tagged"]
+    assert pair.minio.get_object_tagging(**pair.where)["TagSet"] == tags
+    assert PlainReplica.objects.count() == 1
 
 
 def test_only_a_repair_brings_back_what_was_deleted_there(pair):

@@ -12,6 +12,7 @@ from tests.support.cells import (
     cut,
     error_code,
     fail_over,
+    keys_of,
     move,
     protected,
     put,
@@ -26,10 +27,6 @@ from tests.support.partitions import relay
 pytestmark = pytest.mark.cluster
 
 OF_BUCKET = "bucket_id = (SELECT id FROM bucket WHERE name = %s)"
-AS_EARLIER_RULES = f"""
-UPDATE bucket_document SET body = (body::jsonb - 'scopes')::text
- WHERE kind = 'replication' AND {OF_BUCKET} RETURNING id
-"""
 
 
 def add_tier(cell, name, **fields):
@@ -180,17 +177,62 @@ def test_deletes_that_replication_has_not_sent_are_sent_by_the_new_home(east, we
         for method, what in (("PUT", "standby"), ("POST", "move")):
             refusal = west.rest(method, f"buckets/{bucket}/{what}", 409, json={"cell": east.name})
             assert f"{target} in the cell east shares replicated versions" in refusal.text
-        west.sql(AS_EARLIER_RULES, bucket)
         link.refused.add(str(west.store.home))
         west.s3.delete_object(Bucket=bucket, Key="k", VersionId=version)
         add_standby(bucket, west, east)
-        [(dormant,)] = east.sql(f"SELECT dormant FROM namespace_holding WHERE {OF_BUCKET}", bucket)
-        assert '"scopes"' in dormant["replication"]
         with cut(east, west):
             assert fail_over(west, east, bucket)["buckets"] == 1
             east.wait(lambda: read(east.s3, target, "k") == "NoSuchKey", "the replica's delete")
         east.s3.delete_bucket_replication(Bucket=bucket)
     wait_until_connected(east, west)
+
+
+@pytest.mark.extended
+def test_each_version_keeps_its_destinations_through_a_failover_and_a_merge(east, west):
+    bucket, remote = protected(west, east), f"far-{secrets.token_hex(3)}"
+    first, later = west.bucket(versioned=True), west.bucket(versioned=True)
+    arns = [f"arn:objstore:s3:{remote}::{one}" for one in (first, later)]
+    state = f"SELECT key, version_destinations(v) FROM version v WHERE {OF_BUCKET} ORDER BY key"
+
+    def set_rules(*destinations):
+        rules = [{"destination": one, "version_deletes": True} for one in destinations]
+        west.rest("PUT", f"buckets/{bucket}/replication", json={"rules": rules})
+
+    def wait_for_state():
+        west.wait(lambda: east.sql(state, bucket) == west.sql(state, bucket), "the same state")
+
+    with relay(int(west.endpoint.rpartition(":")[2])) as link:
+        access = west.store.access
+        keys = {"access_key": access.access_key, "secret_key": access.secret_key}
+        for cell in (east, west):
+            cell.rest("POST", "remotes", json={"name": remote, "endpoint": link.url, **keys})
+            # Its own ids show that the new home has them.
+            cell.sql("UPDATE remote SET is_objstore = false WHERE name = %s RETURNING id", remote)
+        set_rules(arns[0])
+        doomed = put(west, bucket, "deleted")
+        put(west, bucket, "sent")
+        west.wait(lambda: all("copies" in str(row) for row in west.sql(state, bucket)), "the ids")
+        wait_for_state()
+        # As a standby that an earlier release has filled.
+        east.sql(f"DELETE FROM replication_handover WHERE {OF_BUCKET} RETURNING 1", bucket)
+        outdated = f"UPDATE namespace_mirror SET sends_destinations = false WHERE {OF_BUCKET}"
+        west.sql(f"{outdated} RETURNING id", bucket)
+        link.refused.add(str(west.store.home))
+        put(west, bucket, "waiting")
+        set_rules(*arns)
+        wait_for_state()
+        with cut(east, west):
+            put(west, bucket, "only at the former home")
+            assert fail_over(west, east, bucket)["buckets"] == 1
+        wait_until_connected(east, west)
+        east.patient.delete_object(Bucket=bucket, Key="deleted", VersionId=doomed)
+        wanted = ["only at the former home", "sent", "waiting"]
+        east.wait(lambda: keys_of(west, first) == wanted, "the backlog")
+        east.wait(lambda: keys_of(west, later) == ["only at the former home"], "the later rule")
+        east.wait(lambda: not east.sql("SELECT FROM replication_transfer"), "the last answer")
+        wait_for_standby(bucket, east, west)
+        wait_for_state()
+        east.s3.delete_bucket_replication(Bucket=bucket)
 
 
 @pytest.mark.extended
@@ -216,45 +258,6 @@ def test_a_standby_is_incomplete_while_a_later_replica_blocks_a_version(east, we
     east.s3.delete_object(Bucket=target, Key="k", VersionId=version)
     wait_for_standby(bucket, west, east)
     west.wait(lambda: fail_over(west, east, bucket, dry_run=True)["buckets"], "a complete standby")
-
-
-@pytest.mark.extended
-@pytest.mark.parametrize("paused", ["replication_resync", "mirror"])
-def test_a_standby_is_incomplete_until_it_has_the_results_of_a_backfill(east, west, paused):
-    bucket, target = protected(west, east), west.bucket(versioned=True)
-    remote, access = f"far-{secrets.token_hex(3)}", west.store.access
-    keys = {"access_key": access.access_key, "secret_key": access.secret_key}
-    for cell in (east, west):
-        cell.rest("POST", "remotes", json={"name": remote, "endpoint": west.endpoint, **keys})
-    put(west, bucket, "old")
-    wait_for_standby(bucket, west, east)
-    rule = {"destination": f"arn:objstore:s3:{remote}::{target}", "existing_objects": True}
-    status = f"SELECT replication FROM version WHERE {OF_BUCKET}"
-
-    def is_complete():
-        return bool(fail_over(west, east, bucket, dry_run=True)["buckets"])
-
-    with psycopg.connect(east.store.database_url) as holding_up:
-        holding_up.execute(f"{status} FOR UPDATE", [bucket])
-        west.store.manage("jobs", "pause", "--family", paused)
-        try:
-            west.rest("PUT", f"buckets/{bucket}/replication", json={"rules": [rule]})
-            if paused == "mirror":
-                west.wait(lambda: not west.sql("SELECT FROM replication_resync"), "the backfill")
-            else:
-                west.wait(lambda: not is_complete(), "the obstacle")
-        finally:
-            west.store.manage("jobs", "resume", "--family", paused)
-        west.wait(lambda: read(west.s3, target, "old") == b"data", "the replica")
-        blocked = "SELECT FROM pg_stat_activity WHERE %s = ANY (pg_blocking_pids(pid))"
-        east.wait(lambda: east.sql(blocked, holding_up.info.backend_pid), "the status")
-        assert east.sql(f"SELECT lacks <> '' FROM namespace_holding WHERE {OF_BUCKET}", bucket) == [
-            (True,)
-        ]
-    west.wait(is_complete, "a complete standby")
-
-    assert east.sql(status, bucket) != [(None,)]
-    west.s3.delete_bucket_replication(Bucket=bucket)
 
 
 def test_lag_counts_a_write_that_an_open_transaction_keeps_out_of_the_queue(east, west):

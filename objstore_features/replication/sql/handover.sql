@@ -1,0 +1,112 @@
+-- A version's replication state on its way to a bucket's next home cell. See docs/formats/namespace.md.
+--
+-- Only a home has links, and the next one creates them with the same ids. Until then, `replication_handover`
+-- holds what would be in the tables of selections, transfers and plain replicas.
+
+-- Whether the bucket's rules wait for this cell to become its home, or for something that the cell lacks.
+CREATE OR REPLACE FUNCTION has_dormant_replication(the_bucket uuid) RETURNS boolean LANGUAGE plpgsql STABLE AS $$
+BEGIN
+    RETURN EXISTS (SELECT FROM namespace_holding WHERE bucket_id = the_bucket AND dormant ? 'replication');
+END
+$$;
+
+-- The version's state by link id, or NULL if it has none.
+CREATE OR REPLACE FUNCTION version_destinations(v version) RETURNS jsonb LANGUAGE sql STABLE AS $$
+    WITH facts (link_id, name, value) AS (
+        SELECT link_id, 'is_selected', 'true'::jsonb FROM replication_selection WHERE version_id = v.id
+        UNION ALL
+        SELECT link_id, 'waiting', jsonb_agg(action ORDER BY first) FROM (
+            SELECT link_id, action, min(id) AS first FROM replication_transfer
+            WHERE version_id = v.id AND action <> 'delete' GROUP BY 1, 2) actions
+        GROUP BY link_id
+        UNION ALL
+        SELECT l.id, 'copies', coalesce(p.former_ids, '[]') || to_jsonb(p.remote_id)
+        FROM replication_link l, LATERAL (
+            SELECT * FROM replication_plain_replica
+            WHERE link_id = l.id AND identity = coalesce(v.source_id, v.id) OFFSET 0) p
+        WHERE l.bucket_id = v.bucket_id)
+    SELECT nullif(coalesce(jsonb_object_agg(link_id, state), '{}') || coalesce(
+        (SELECT destinations FROM replication_handover WHERE version_id = v.id), '{}'), '{}')
+    FROM (SELECT link_id, jsonb_object_agg(name, value) AS state FROM facts GROUP BY link_id) links
+$$;
+
+-- Replace a version's state by what another cell has sent, which may be null. The caller holds the key's lock.
+CREATE OR REPLACE FUNCTION put_handover(the_bucket uuid, the_version uuid, sent jsonb) RETURNS void
+LANGUAGE plpgsql AS $$
+BEGIN
+    DELETE FROM replication_selection WHERE version_id = the_version;
+    DELETE FROM replication_transfer WHERE version_id = the_version AND action <> 'delete';
+    IF jsonb_typeof(sent) = 'object' THEN
+        INSERT INTO replication_handover (version_id, bucket_id, destinations) VALUES (the_version, the_bucket, sent)
+        ON CONFLICT (version_id) DO UPDATE SET (bucket_id, destinations) = (the_bucket, sent);
+    ELSE
+        DELETE FROM replication_handover WHERE version_id = the_version;
+    END IF;
+END
+$$;
+
+-- Before a former home deletes its links. Their selections stay, but their transfers and plain replicas do not.
+CREATE OR REPLACE FUNCTION hand_over_links(the_bucket uuid) RETURNS void LANGUAGE sql AS $$
+    INSERT INTO replication_handover (version_id, bucket_id, destinations)
+    SELECT v.id, v.bucket_id, version_destinations(v) FROM (
+        SELECT t.version_id FROM replication_transfer t JOIN replication_link l ON l.id = t.link_id
+        WHERE l.bucket_id = the_bucket AND t.action <> 'delete'
+        UNION
+        SELECT unnest(ARRAY[p.identity, replica_alias(the_bucket, p.identity)])
+        FROM replication_plain_replica p JOIN replication_link l ON l.id = p.link_id WHERE l.bucket_id = the_bucket
+    ) wanted (id) JOIN version v ON v.id = wanted.id
+    WHERE v.bucket_id = the_bucket AND v.replication IS NOT NULL
+    ON CONFLICT (version_id) DO UPDATE SET destinations = excluded.destinations
+$$;
+
+-- `copies` has a version's ids at a plain server, oldest first.
+CREATE OR REPLACE FUNCTION add_plain_replica(the_link uuid, the_identity uuid, copies jsonb) RETURNS void
+LANGUAGE sql AS $$
+    INSERT INTO replication_plain_replica (id, link_id, identity, remote_id, former_ids)
+    SELECT gen_random_uuid(), the_link, the_identity, copies ->> -1, copies - -1 WHERE copies ->> -1 IS NOT NULL
+    ON CONFLICT DO NOTHING
+$$;
+
+-- Once the bucket has links, turn a version's handover into their rows. The caller holds the key's lock.
+CREATE OR REPLACE FUNCTION take_handover(v version) RETURNS void LANGUAGE plpgsql AS $$
+DECLARE
+    held jsonb;
+    one record;
+    waiting text;
+BEGIN
+    DELETE FROM replication_handover
+    WHERE version_id = v.id AND EXISTS (SELECT FROM replication_link WHERE bucket_id = v.bucket_id)
+    RETURNING destinations INTO held;
+    IF NOT FOUND THEN
+        RETURN;
+    END IF;
+    FOR one IN SELECT key::uuid AS link_id, value AS state FROM jsonb_each(held) LOOP
+        -- Also for a link that is gone, so that `adopt_version` infers no other.
+        IF one.state ? 'is_selected' THEN
+            PERFORM select_version(one.link_id, v.id);
+        END IF;
+        CONTINUE WHEN NOT EXISTS (SELECT FROM replication_link WHERE id = one.link_id AND bucket_id = v.bucket_id);
+        PERFORM add_plain_replica(one.link_id, coalesce(v.source_id, v.id), one.state -> 'copies');
+        FOR waiting IN SELECT jsonb_array_elements_text(one.state -> 'waiting') LOOP
+            PERFORM queue_transfer(one.link_id, waiting, v, waiting <> 'amend') WHERE NOT EXISTS (
+                SELECT FROM replication_transfer WHERE version_id = v.id AND link_id = one.link_id AND action = waiting);
+        END LOOP;
+    END LOOP;
+END
+$$;
+
+-- For a version that a merge has just added to its home. If the two cells' links are unrelated, the home's rules
+-- have treated it as a new version.
+CREATE OR REPLACE FUNCTION merge_handover(v version, sent jsonb) RETURNS void LANGUAGE plpgsql AS $$
+BEGIN
+    IF jsonb_typeof(sent) = 'object' AND (
+        SELECT bool_or(is_inherited OR sent ? id::text) IS NOT FALSE FROM replication_link WHERE bucket_id = v.bucket_id
+    ) THEN
+        PERFORM put_handover(v.bucket_id, v.id, sent);
+        PERFORM take_handover(v);
+    END IF;
+    IF NOT has_dormant_replication(v.bucket_id) THEN
+        PERFORM settle_replication(v.id);
+    END IF;
+END
+$$;
