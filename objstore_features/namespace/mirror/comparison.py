@@ -15,7 +15,7 @@ from objstore_features.namespace.mirror import copies, items, side_tables, tombs
 from objstore_features.namespace.mirror.items import Row
 from objstore_features.namespace.mirror.sender import Sender
 from objstore_features.namespace.models import Mirror, PendingItem
-from objstore_features.replication.transfers import handover
+from objstore_features.replication.configuration import handover
 
 SCAN_PAGE = 1000
 _NO_ID, _LAST_ID = str(UUID(int=0)), str(UUID(int=(1 << 128) - 1))

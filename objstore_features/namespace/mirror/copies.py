@@ -26,7 +26,7 @@ from objstore_features.namespace.mirror import items, mirrors, roles, settings, 
 from objstore_features.namespace.mirror.settings import Settings
 from objstore_features.namespace.models import Holding, Mirror, PendingItem
 from objstore_features.namespace.transport.calls import operation
-from objstore_features.replication.transfers import handover
+from objstore_features.replication.configuration import handover
 
 # Cells that state none have the first version of docs/formats/namespace.md.
 PROTOCOL = 2

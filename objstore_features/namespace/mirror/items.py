@@ -11,7 +11,7 @@ import orjson
 
 from objects.values.staged import STAGED_HEADER
 from objstore_core.django_helpers import statements
-from objstore_features.replication.transfers.handover import DESTINATIONS
+from objstore_features.replication.configuration.handover import DESTINATIONS
 
 Row = dict[str, Any]
 

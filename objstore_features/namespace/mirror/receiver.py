@@ -45,7 +45,7 @@ from objstore_features.namespace.mirror import (
 from objstore_features.namespace.mirror.items import Row
 from objstore_features.namespace.models import Mirror
 from objstore_features.namespace.transport.calls import operation
-from objstore_features.replication.transfers.handover import DESTINATIONS, add_destinations
+from objstore_features.replication.configuration.handover import DESTINATIONS, add_destinations
 
 _ATTEMPTS = 5
 _NO_COLUMNS = ("key", "archive", "dates")

@@ -56,7 +56,7 @@ from objstore_features.namespace.mirror.items import Row
 from objstore_features.namespace.mirror.settings import Settings
 from objstore_features.namespace.models import Holding, Mirror, PendingItem
 from objstore_features.namespace.transport import calls
-from objstore_features.replication.transfers import handover
+from objstore_features.replication.configuration import handover
 
 BATCH_ITEMS = 200
 BATCH_BYTES = 256 << 20
@@ -406,7 +406,7 @@ class Sender:
         exported["ties"] = ties.of_cdn(bucket)
         if self.mirror.purpose == Mirror.Purpose.STANDBY and not self.mirror.ignores_ties:
             exported["ties"] += ties.of_standby(bucket, self.cell, uses.get("containers", ()))
-            if exported["replication_links"] and self._has_earlier_release():
+            if exported["replication_links"] and self._lacks_handovers():
                 exported["ties"] += ties.of_plain_servers(bucket)
         if len(exported["replication_deletes"]) >= settings.MAX_DELETES:
             exported["ties"].append(f"{settings.MAX_DELETES} or more deletes wait for replication")
@@ -414,10 +414,11 @@ class Sender:
             exported["ties"].append(replicas.BLOCKED)
         return exported
 
-    def _has_earlier_release(self) -> bool:
-        """As far as the other cell's last answer says."""
+    def _lacks_handovers(self) -> bool:
+        """Whether the other cell has an earlier release, or is being compared after its upgrade."""
         answered = Mirror.objects.filter(pk=self.mirror.pk).exclude(peer_incarnation="")
-        return answered.filter(sends_destinations=False).exists()
+        is_catching_up = Q(scan__has_key="key", behind_since=None)
+        return answered.filter(Q(sends_destinations=False) | is_catching_up).exists()
 
     def _begin_mirroring(self, is_final: bool) -> Any:
         mirror, rows = self.mirror, Mirror.objects.filter(pk=self.mirror.pk)

@@ -32,8 +32,9 @@ from objstore_features.events.models import EventTarget
 from objstore_features.inventory.models import InventoryReport
 from objstore_features.namespace.directory import arns
 from objstore_features.namespace.models import Holding
+from objstore_features.replication.configuration import handover
 from objstore_features.replication.models import Remote
-from objstore_features.replication.transfers import backlog, handover
+from objstore_features.replication.transfers import backlog
 
 Settings = dict[str, Any]
 

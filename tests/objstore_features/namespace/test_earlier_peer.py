@@ -68,6 +68,8 @@ def test_a_plain_server_is_a_tie_until_the_standby_is_upgraded(photos, answer):
         tracking.FROM_THE_START,
         None,
     )
+    assert len(run_once().ties) == 1
+    Mirror.objects.update(scan=None)
     assert run_once().ties == []
 
 

@@ -7,8 +7,8 @@ from buckets.models import Bucket
 from objstore_core.django_helpers import statements
 from objstore_features.namespace.mirror import items, settings
 from objstore_features.namespace.models import Holding
+from objstore_features.replication.configuration import handover
 from objstore_features.replication.models import Handover, Selection
-from objstore_features.replication.transfers import handover
 from tests.support.in_process.replicating import versions
 
 # The bucket opens at a copy, or again at the home that it had left.

@@ -221,6 +221,7 @@ def test_each_version_keeps_its_destinations_through_a_failover_and_a_merge(east
         put(west, bucket, "waiting")
         set_rules(*arns)
         wait_for_state()
+        west.wait(lambda: fail_over(west, east, bucket, dry_run=True)["buckets"], "a whole standby")
         with cut(east, west):
             put(west, bucket, "only at the former home")
             assert fail_over(west, east, bucket)["buckets"] == 1
