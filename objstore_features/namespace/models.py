@@ -142,6 +142,7 @@ class Holding(models.Model):
     sent_settings = models.JSONField(null=True, help_text="Digests of what its standby has.")
     home_settings = models.JSONField(null=True, help_text="When its home's settings last changed.")
     replication_deletes = models.JSONField(null=True, help_text="That its home had not sent yet.")
+    deleted_copies = models.JSONField(null=True, help_text="The ids that plain servers gave those.")
     replication_links = models.JSONField(null=True, help_text="Their ids at its home.")
     unlisted_since = models.DateTimeField(null=True, help_text="The directory lacks the bucket.")
     lacks_drives_since = models.DateTimeField(null=True, help_text="Too many drives have failed.")
@@ -173,6 +174,11 @@ class Mirror(models.Model):
         VERIFYING = "verifying"
         REMOVING = "removing"
 
+    class Handovers(models.TextChoices):
+        # Until the comparison that follows an upgrade has ended.
+        OUTDATED = "outdated"
+        CURRENT = "current"
+
     id = models.UUIDField(primary_key=True, default=new_id, editable=False)
     bucket_id = models.UUIDField()
     bucket_name = models.TextField()
@@ -194,8 +200,11 @@ class Mirror(models.Model):
     access_sent = models.DateTimeField(null=True, help_text="When access times were last sent.")
     uses = models.JSONField(null=True, help_text="The versions' KMS keys and segment containers.")
     ignores_ties = models.BooleanField(db_default=False)
-    sends_destinations = models.BooleanField(
-        db_default=False, help_text="Its last comparison includes the versions' replication state."
+    handovers = models.TextField(
+        choices=Handovers.choices,
+        blank=True,
+        db_default="",
+        help_text="Empty while the other copy does not get the versions' replication state.",
     )
     leased = models.TextField(db_default="", help_text="The lease service of its other copy.")
     created = models.DateTimeField(db_default=Now())

@@ -10,6 +10,7 @@ from objstore_site.recovery.staging import Staged
 
 _IS_SHARED = "t.bucket_id IN (TABLE shared_bucket)"
 _OF_LINKS = "t.link_id IN (TABLE shared_link)"
+_SHARED_VERSIONS = "SELECT id FROM version WHERE bucket_id IN (TABLE shared_bucket)"
 _NAMESPACE = (
     "namespace",
     "namespace_cell",
@@ -28,7 +29,8 @@ OF_BUCKETS = {
     "cdn_attachment": _IS_SHARED,
     "replication_link": _IS_SHARED,
     "replication_plain_replica": _OF_LINKS,
-    "replication_selection": _OF_LINKS,
+    # A former home keeps those of its deleted links.
+    "replication_selection": f"{_OF_LINKS} OR t.version_id IN ({_SHARED_VERSIONS})",
     "replication_transfer": _OF_LINKS,
     "replication_handover": _IS_SHARED,
     "replication_resync": _IS_SHARED,

@@ -5372,8 +5372,9 @@ ALTER TABLE "namespace_state" ADD COLUMN "running_at" timestamp with time zone N
 ALTER TABLE "namespace_state" ADD COLUMN "unconfirmed" jsonb NULL;
 
 -- migration objstore_namespace.0005_handover
+ALTER TABLE "namespace_holding" ADD COLUMN "deleted_copies" jsonb NULL;
 ALTER TABLE "namespace_holding" ADD COLUMN "replication_links" jsonb NULL;
-ALTER TABLE "namespace_mirror" ADD COLUMN "sends_destinations" boolean DEFAULT false NOT NULL;
+ALTER TABLE "namespace_mirror" ADD COLUMN "handovers" text DEFAULT '' NOT NULL;
 
 -- migration tenants.0008_service_accounts
 CREATE TABLE "iam_service_account" ("key_id" text NOT NULL PRIMARY KEY, "name" text NOT NULL, "description" text NOT NULL, "policy" text NOT NULL, "policy_source" text NOT NULL, "revision" bigint NOT NULL);

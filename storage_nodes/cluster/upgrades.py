@@ -5,7 +5,7 @@ from __future__ import annotations
 import asyncio
 import json
 
-from django.db.models import Q
+from django.db.models import Q, QuerySet
 
 from objstore_core.base.config import config
 from objstore_core.base.errors import OperationAborted, StoreError
@@ -29,6 +29,12 @@ def cells_without(feature: str) -> list[str]:
     return [name for name, report in reports if feature not in features_of(json.loads(report))]
 
 
+def is_on_all_hosts(feature: str) -> bool:
+    """As far as the nodes have last reported."""
+    reports = _counting_nodes().values_list("features", flat=True)
+    return all(feature in (features or ()) for features in reports)
+
+
 def require_on_all_hosts(feature: str, consequence: str) -> None:
     """`OperationAborted` if a node does not report the feature. It can take five seconds.
 
@@ -36,10 +42,7 @@ def require_on_all_hosts(feature: str, consequence: str) -> None:
     """
     from storage_nodes.stores.http import HttpNode  # noqa: PLC0415  few commands get here
 
-    in_use = Drive.objects.exclude(state=Drive.State.REMOVED).values("node_id")
-    counting = Node.objects.filter(Q(state=Node.State.UP) | Q(pk__in=in_use))
-    known = counting.exclude(last_seen=None, features__isnull=True).order_by("name")
-    nodes = list(known.values_list("name", "address", "features"))
+    nodes = list(_counting_nodes().values_list("name", "address", "features"))
     if not nodes:
         return
     secret = load(config().nodes.key_file).secret
@@ -62,3 +65,9 @@ def require_on_all_hosts(feature: str, consequence: str) -> None:
             f"Upgrade {', '.join(outdated)} first: an earlier release {consequence}. A host that is"
             " down counts with its last known release, until you start or remove it."
         )
+
+
+def _counting_nodes() -> QuerySet[Node]:
+    in_use = Drive.objects.exclude(state=Drive.State.REMOVED).values("node_id")
+    counting = Node.objects.filter(Q(state=Node.State.UP) | Q(pk__in=in_use))
+    return counting.exclude(last_seen=None, features__isnull=True).order_by("name")

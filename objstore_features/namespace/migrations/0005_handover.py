@@ -9,15 +9,22 @@ class Migration(migrations.Migration):
     operations = [
         migrations.AddField(
             model_name="holding",
+            name="deleted_copies",
+            field=models.JSONField(help_text="The ids that plain servers gave those.", null=True),
+        ),
+        migrations.AddField(
+            model_name="holding",
             name="replication_links",
             field=models.JSONField(help_text="Their ids at its home.", null=True),
         ),
         migrations.AddField(
             model_name="mirror",
-            name="sends_destinations",
-            field=models.BooleanField(
-                db_default=False,
-                help_text="Its last comparison includes the versions' replication state.",
+            name="handovers",
+            field=models.TextField(
+                blank=True,
+                choices=[("outdated", "Outdated"), ("current", "Current")],
+                db_default="",
+                help_text="Empty while the other copy does not get the versions' replication state.",
             ),
         ),
     ]

@@ -70,6 +70,7 @@ def _compare_page(sender: Sender) -> bool:
     finished: dict[str, object] = {} if following else {"access_sent": clock.now()}
     if not following and "since" not in position:
         finished |= {"scanned": clock.now(), "behind_since": None}
+        finished |= {"handovers": Mirror.Handovers.CURRENT} if sender.hands_over else {}
     rows.filter(scan=position).update(scan=following, **finished)
     return True
 

@@ -17,6 +17,7 @@ from objstore_core.base import clock
 from objstore_core.base.config import config
 from objstore_core.base.errors import InvalidBucketState, OperationAborted, StoreError
 from objstore_core.base.version import (
+    REPLICATION_HANDOVER,
     announcement,
 )
 from objstore_core.django_helpers import statements
@@ -27,6 +28,7 @@ from objstore_features.namespace.mirror.settings import Settings
 from objstore_features.namespace.models import Holding, Mirror, PendingItem
 from objstore_features.namespace.transport.calls import operation
 from objstore_features.replication.configuration import handover
+from storage_nodes.cluster import upgrades
 
 # Cells that state none have the first version of docs/formats/namespace.md.
 PROTOCOL = 2
@@ -79,8 +81,14 @@ def begin_mirroring(
             # It must not serve what its home refuses.
             if (is_withheld := bool(_enabled_keys(bucket_settings))) and role == STANDBY:
                 roles.set_role(bucket, INCOMING)
+    announced = announcement()
+    # Another host of this cell may get the versions.
+    if bucket_settings.get("replication_links") and not upgrades.is_on_all_hosts(
+        REPLICATION_HANDOVER
+    ):
+        announced["features"].remove(REPLICATION_HANDOVER)
     return {
-        **announcement(),
+        **announced,
         "ticket": ticket,
         "incarnation": incarnation,
         "missing": missing,

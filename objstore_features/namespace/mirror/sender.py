@@ -57,6 +57,7 @@ from objstore_features.namespace.mirror.settings import Settings
 from objstore_features.namespace.models import Holding, Mirror, PendingItem
 from objstore_features.namespace.transport import calls
 from objstore_features.replication.configuration import handover
+from storage_nodes.cluster import upgrades
 
 BATCH_ITEMS = 200
 BATCH_BYTES = 256 << 20
@@ -99,6 +100,8 @@ class Sender:
         # What the other cell says of itself and its copy.
         self.features: set[str] = set()
         self.protocol, self.is_standby, self.is_withheld = 1, False, False
+        # Whether it keeps each version's replication state for a change of home.
+        self.hands_over = False
         self._has_links = False
         self._broken: StoreError | None = None
         # By key, the null versions that the other cell has, and this one lacks.
@@ -110,11 +113,6 @@ class Sender:
     @property
     def pending(self) -> QuerySet[PendingItem]:
         return PendingItem.objects.filter(mirror=self.mirror)
-
-    @property
-    def hands_over(self) -> bool:
-        """Whether the other cell keeps each version's replication state for a change of home."""
-        return REPLICATION_HANDOVER in self.features and not self.merges
 
     def call(self, operation: Any, **arguments: Any) -> Any:
         timeout_s = self.timeout_s or calls.TIMEOUT_S
@@ -133,26 +131,32 @@ class Sender:
         self.features, self.protocol = features_of(answer), answer.get("protocol", 1)
         self._finish(changed)
         rows = Mirror.objects.filter(pk=self.mirror.pk)
+        self.hands_over = REPLICATION_HANDOVER in self.features and not self.merges
+        if self.hands_over and self._has_links:  # another host may make the next run
+            self.hands_over = upgrades.is_on_all_hosts(REPLICATION_HANDOVER)
         is_new = self.mirror.state != Mirror.State.VERIFYING and rows.exclude(
             peer_incarnation=answer["incarnation"]
         ).update(
             peer_incarnation=answer["incarnation"],
-            sends_destinations=self.hands_over,
+            handovers=Mirror.Handovers.CURRENT if self.hands_over else "",
             **tracking.comparing_again(),
         )
         if self._has_links:
-            self._check_handover(is_new=bool(is_new))
+            self._check_handovers(is_new=bool(is_new))
 
-    def _check_handover(self, *, is_new: bool) -> None:
+    def _check_handovers(self, *, is_new: bool) -> None:
         """For a bucket that replicates. `is_new` after the other copy's first answer."""
+        rows = Mirror.objects.filter(pk=self.mirror.pk)
         if self.hands_over:
             # A copy from before an upgrade lacks no write, so its comparison does not count as lag.
-            outdated = Mirror.objects.filter(pk=self.mirror.pk, sends_destinations=False)
-            outdated.update(sends_destinations=True, scan=tracking.FROM_THE_START)
-        elif self.mirror.purpose == Mirror.Purpose.MOVE:
-            self.missing.append("release 0.6.0, which takes over the state of replication")
-        elif is_new:  # the ties may be others than were sent
+            rows.filter(handovers="").update(
+                handovers=Mirror.Handovers.OUTDATED, scan=tracking.FROM_THE_START
+            )
+            return
+        if rows.exclude(handovers="").update(handovers="") or is_new:  # its ties may change
             self.add(PendingItem.SETTINGS, [(str(self.mirror.bucket_id), "", 0)])
+        if self.mirror.purpose == Mirror.Purpose.MOVE:
+            self.ties.append("its replication needs release 0.6.0 on all hosts of both cells")
 
     def send_batch(self) -> bool:
         """Whether it was all that was due."""
@@ -415,10 +419,9 @@ class Sender:
         return exported
 
     def _lacks_handovers(self) -> bool:
-        """Whether the other cell has an earlier release, or is being compared after its upgrade."""
+        """Whether a host has an earlier release, or the copies are not compared since then."""
         answered = Mirror.objects.filter(pk=self.mirror.pk).exclude(peer_incarnation="")
-        is_catching_up = Q(scan__has_key="key", behind_since=None)
-        return answered.filter(Q(sends_destinations=False) | is_catching_up).exists()
+        return answered.exclude(handovers=Mirror.Handovers.CURRENT).exists()
 
     def _begin_mirroring(self, is_final: bool) -> Any:
         mirror, rows = self.mirror, Mirror.objects.filter(pk=self.mirror.pk)

@@ -7,7 +7,6 @@ lifecycle rules, stay dormant until the copy becomes the home.
 from __future__ import annotations
 
 from collections.abc import Iterator
-from itertools import zip_longest
 from typing import Any
 from uuid import UUID
 
@@ -60,14 +59,12 @@ def export(bucket: Bucket) -> Settings:
     documents = dict(bucket.documents.exclude(kind=directory.ROLE).values_list("kind", "body"))
     keys = TempUrlKey.objects.filter(bucket=bucket).values(*_KEY_COLUMNS, "secret")
     holding = Holding.objects.filter(pk=bucket.id).first() or Holding()
-    dormant, deletes = holding.dormant | _active(bucket), _waiting_deletes(bucket, holding)
+    dormant = holding.dormant | _active(bucket)
     return {
         "revision": bucket.revision,
         "at": statements.one("SELECT clock_timestamp()").timestamp(),
         "changed": {row.kind: row.changed.timestamp() for row in bucket.documents.defer("body")},
-        "replication_deletes": [one[:4] for one in deletes],
-        "deleted_copies": [one[4:] for one in deletes],
-        "replication_links": _link_ids(bucket, holding, dormant),
+        **_replication(bucket, holding, dormant),
         "bucket": {name: getattr(bucket, name) for name in _COLUMNS},
         "storage_policy": control.FOLLOW_DEFAULT
         if bucket.follows_default
@@ -110,8 +107,7 @@ def apply(bucket: Bucket, settings: Settings) -> None:
     Holding.objects.filter(pk=bucket.id).update(
         dormant=settings["dormant"],
         home_settings=received,
-        replication_deletes=deletes_of(settings) or None,
-        replication_links=settings.get("replication_links"),
+        **_replication_columns(settings),
     )
 
 
@@ -122,8 +118,7 @@ def suspend(bucket: Bucket) -> None:
     dormant = holding.dormant | _active(bucket)
     Holding.objects.filter(pk=bucket.id).update(
         dormant=dormant,
-        replication_links=_link_ids(bucket, holding, dormant),
-        replication_deletes=_waiting_deletes(bucket, holding) or None,
+        **_replication_columns(_replication(bucket, holding, dormant)),
     )
     Bucket.objects.filter(pk=bucket.pk, needs_lease=True).update(needs_lease=None)
     bucket.documents.filter(kind__in=DORMANT_KINDS).delete()
@@ -151,20 +146,16 @@ def resume(bucket: Bucket) -> None:
     holdings = Holding.objects.filter(pk=bucket.id)
     holdings.update(dormant=waiting)
     if ReplicationConfiguration.KIND not in waiting:
-        queue_deletes(bucket, holdings.get().replication_deletes or [])
+        queue_deletes(bucket, holding.replication_deletes or [], holding.deleted_copies)
         holdings.update(replication_deletes=None)
         handover.settle_without_rules(bucket)
 
 
-def queue_deletes(bucket: Bucket, deletes: list[list[Any]]) -> None:
+def queue_deletes(
+    bucket: Bucket, deletes: list[list[Any]], copies: handover.Copies | None = None
+) -> None:
     """Those that a former home's replication had not sent. The rest follows from the versions."""
-    handover.queue_deletes(bucket, deletes)
-
-
-def deletes_of(settings: Settings) -> list[handover.Delete]:
-    """The waiting deletes. Earlier releases expect four fields, so the fifth travels apart."""
-    deletes, rest = settings.get("replication_deletes") or [], settings.get("deleted_copies", ())
-    return [[*one, *more] for one, more in zip_longest(deletes, rest, fillvalue=())]
+    handover.queue_deletes(bucket.id, deletes, copies or {})
 
 
 def missing(tenant_id: UUID, documents: dict[str, Any]) -> list[str]:
@@ -203,14 +194,24 @@ def _missing_for(tenant_id: UUID, kind: str, body: Any) -> Iterator[str]:
             yield f"a storage class of the lifecycle rules ({error.message})"
 
 
-def _waiting_deletes(bucket: Bucket, holding: Holding) -> list[handover.Delete]:
-    return [*(holding.replication_deletes or ()), *handover.waiting_deletes(bucket, MAX_DELETES)]
+def _replication(bucket: Bucket, holding: Holding, dormant: dict[str, Any]) -> Settings:
+    """What the next home's replication needs besides the rules and the versions' handovers."""
+    deletes, copies = handover.waiting_deletes(bucket, MAX_DELETES)
+    if holding.replication_deletes:
+        deletes = holding.replication_deletes + deletes
+        copies |= holding.deleted_copies or {}
+    has_rules = ReplicationConfiguration.KIND in dormant
+    ids = (handover.link_ids(bucket.id) or holding.replication_links) if has_rules else {}
+    return {"replication_deletes": deletes, "deleted_copies": copies, "replication_links": ids}
 
 
-def _link_ids(bucket: Bucket, holding: Holding, dormant: dict[str, Any]) -> dict[str, str] | None:
-    if ReplicationConfiguration.KIND not in dormant:
-        return None
-    return handover.link_ids(bucket) or holding.replication_links
+def _replication_columns(settings: Settings) -> dict[str, Any]:
+    return {
+        "replication_deletes": settings.get("replication_deletes") or None,
+        "deleted_copies": settings.get("deleted_copies") or None,
+        # Null if they come from release 0.5.0 or an earlier one.
+        "replication_links": settings.get("replication_links"),
+    }
 
 
 def _active(bucket: Bucket) -> dict[str, Any]:

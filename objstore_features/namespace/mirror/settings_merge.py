@@ -71,7 +71,7 @@ def merge_settings(
         for key in KmsKey.objects.filter(name__in=theirs.get("disabled_keys", ()), enabled=True):
             _report(bucket, f"The KMS key {key} is disabled in {cell}, but enabled here.")
         settings.resume(bucket)
-        settings.queue_deletes(bucket, settings.deletes_of(theirs))
+        settings.queue_deletes(bucket, theirs["replication_deletes"], theirs.get("deleted_copies"))
 
 
 def _keep_own(bucket: Bucket, cell: str, name: str, own: Any, loser: Any) -> None:

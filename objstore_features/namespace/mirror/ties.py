@@ -53,7 +53,7 @@ def of_plain_servers(bucket: Bucket) -> list[str]:
     """For a cell of release 0.5.0 or earlier, which does not keep their ids of the versions."""
     plain = Link.objects.filter(bucket=bucket, remote__is_objstore=False)
     return [
-        f"until that copy is upgraded, deletes and tags of its versions would not reach {name}"
+        f"until both cells are upgraded, deletes and tags of its versions would not reach {name}"
         for name in sorted(set(plain.values_list("remote__name", flat=True)))
     ]
 

@@ -3,7 +3,7 @@
 from __future__ import annotations
 
 from collections.abc import Iterable, Mapping, Sequence
-from typing import Any
+from typing import Any, NamedTuple
 from uuid import UUID
 
 import orjson
@@ -18,9 +18,10 @@ from objstore_features.replication.transfers import backlog, links, table_files
 
 # The field of a version's row that has its state for each link.
 DESTINATIONS = "destinations"
-# A delete that waits: destination, key, identity, whether it is of a marker, and optionally the
-# version's ids at a plain server.
+# A delete that waits: destination, key, identity, and whether it is of a marker.
 Delete = list[Any]
+# The ids of deleted versions at plain servers, by "IDENTITY DESTINATION".
+Copies = dict[str, list[str]]
 
 _DESTINATIONS = """
 SELECT id::text, version_destinations(v)::text FROM version v WHERE among(id, %s::uuid[])
@@ -32,6 +33,20 @@ SELECT jsonb_build_array(l.destination, t.key, t.version_id, t.is_marker, (
   FROM replication_link l JOIN replication_transfer t ON t.link_id = l.id
  WHERE l.bucket_id = %s AND t.action = 'delete' ORDER BY t.id LIMIT %s
 """
+_TAKE_DORMANT = """
+UPDATE namespace_holding h SET replication_deletes = NULL FROM namespace_holding old
+ WHERE h.bucket_id = %s AND old.bucket_id = h.bucket_id AND h.dormant ? 'replication'
+RETURNING jsonb_build_array(coalesce(old.replication_links, '{}'),
+    coalesce(old.replication_deletes, '[]'), coalesce(old.deleted_copies, '{}'))::text
+"""
+
+
+class Dormant(NamedTuple):
+    """What came with rules that this cell has not been able to apply."""
+
+    link_ids: dict[str, str]
+    deletes: list[Delete]
+    copies: Copies
 
 
 def add_destinations(rows: Iterable[dict[str, Any]]) -> None:
@@ -42,15 +57,29 @@ def add_destinations(rows: Iterable[dict[str, Any]]) -> None:
             replicated[id_][DESTINATIONS] = orjson.loads(text)
 
 
-def link_ids(bucket: Bucket) -> dict[str, str]:
+def link_ids(bucket_id: UUID) -> dict[str, str]:
     """By destination."""
-    found = Link.objects.filter(bucket=bucket).values_list("destination", "id")
+    found = Link.objects.filter(bucket_id=bucket_id).values_list("destination", "id")
     return {destination: str(id_) for destination, id_ in found}
 
 
-def waiting_deletes(bucket: Bucket, limit: int) -> list[Delete]:
+def waiting_deletes(bucket: Bucket, limit: int) -> tuple[list[Delete], Copies]:
     found = [orjson.loads(text) for (text,) in statements.rows(_DELETES, bucket.id, limit)]
-    return [one if one[4] else one[:4] for one in found]
+    copies = {f"{identity} {to}": ids for to, _, identity, _, ids in found if ids}
+    return [one[:4] for one in found], copies
+
+
+def take_dormant(bucket_id: UUID) -> Dormant | None:
+    """Call it before rules are replaced or deleted. None unless they are dormant."""
+    found = statements.rows(_TAKE_DORMANT, bucket_id)
+    return Dormant(*orjson.loads(found[0][0])) if found else None
+
+
+def link_fields(destination: str, ids: Mapping[str, str]) -> dict[str, Any]:
+    """Those that continue a former home's link to that destination, if it had one."""
+    if destination not in ids:
+        return {}
+    return {"id": UUID(ids[destination]), "is_inherited": True, "is_tracked": False}
 
 
 def remove_links(bucket: Bucket) -> None:
@@ -65,8 +94,8 @@ def create_links(bucket: Bucket, rules: ReplicationConfiguration, ids: Mapping[s
     view = BucketView.of(bucket)
     for arn in sorted(rules.destinations):
         fields = {"remote": links.remote_of(view, arn), "is_tracked": False}
-        inherited = {"id": UUID(ids[arn]), "is_inherited": True} if arn in ids else {}
-        claims.check(Link.objects.create(bucket=bucket, destination=arn, **fields, **inherited))
+        fields |= link_fields(arn, ids)
+        claims.check(Link.objects.create(bucket=bucket, destination=arn, **fields))
     # The former home may not have finished its backfill. Nothing that it has sent is sent again.
     backlog.resync(bucket.id, table_files.backfill_after_edit(view, None, rules))
 
@@ -78,13 +107,13 @@ def settle_without_rules(bucket: Bucket) -> None:
         backlog.resync(bucket.id)
 
 
-def queue_deletes(bucket: Bucket, deletes: Sequence[Delete]) -> None:
+def queue_deletes(bucket_id: UUID, deletes: Sequence[Delete], copies: Copies) -> None:
     """Those that a former home had not sent."""
-    ids = link_ids(bucket)
+    ids = link_ids(bucket_id)
     wanted = [one for one in deletes if one[0] in ids]
-    for destination, _, identity, _, *copies in wanted:
-        if copies:
-            given = (ids[destination], identity, orjson.dumps(copies[0]).decode())
+    for destination, _, identity, _ in wanted:
+        if there := copies.get(f"{identity} {destination}"):
+            given = (ids[destination], identity, orjson.dumps(there).decode())
             statements.rows("SELECT add_plain_replica(%s::uuid, %s::uuid, %s::jsonb)", *given)
     Transfer.objects.bulk_create(
         Transfer(
@@ -94,5 +123,5 @@ def queue_deletes(bucket: Bucket, deletes: Sequence[Delete]) -> None:
             version_id=identity,
             is_marker=is_marker,
         )
-        for destination, key, identity, is_marker, *_ in wanted
+        for destination, key, identity, is_marker in wanted
     )

@@ -25,6 +25,7 @@ from objstore_features.replication.access import permissions, source_access
 from objstore_features.replication.access.destination_access import OWNER_OVERRIDE
 from objstore_features.replication.access.permissions import INTERNAL, Permission, unless_denied
 from objstore_features.replication.access.principal import is_author
+from objstore_features.replication.configuration import handover
 from objstore_features.replication.models import Link
 from objstore_features.replication.peers import claims
 from objstore_features.replication.transfers import backlog, links, table_files
@@ -77,6 +78,7 @@ def _replace(
         before = bucket.configuration.get(ReplicationConfiguration)
         if precondition is not None:
             precondition(before)
+        dormant = None if before else handover.take_dormant(bucket.id)
         if rules is None:
             backlog.lock()
             bucket_changes.unconfigure(found, ReplicationConfiguration)
@@ -89,12 +91,15 @@ def _replace(
         present = Link.objects.filter(bucket_id=bucket.id)
         removed, _ = present.exclude(destination__in=wanted).delete()
         for arn in sorted(wanted.difference(present.values_list("destination", flat=True))):
-            remote = links.remote_of(bucket, arn)
+            fields = {"remote": links.remote_of(bucket, arn)}
+            fields |= handover.link_fields(arn, dormant.link_ids) if dormant else {}
             # `backlog.start` holds a lock, so of two tenants only one can claim a destination.
-            claims.check(Link.objects.create(bucket_id=bucket.id, destination=arn, remote=remote))
+            claims.check(Link.objects.create(bucket_id=bucket.id, destination=arn, **fields))
+        if dormant:
+            handover.queue_deletes(bucket.id, dormant.deletes, dormant.copies)
         backfill = table_files.backfill_after_edit(bucket, before, rules) if rules else set()
         # Finds existing objects, and clears the status of what is no longer to be sent.
-        if removed or backfill:
+        if removed or backfill or dormant:
             backlog.resync(bucket.id, backfill)
 
 

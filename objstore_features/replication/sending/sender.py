@@ -51,6 +51,13 @@ _ASSIGN_ORDINALS = """
     SELECT assign_ordinals(bucket_id, key, last_modified, false) FROM (
         SELECT DISTINCT bucket_id, key, last_modified FROM version WHERE among(id, %s)) seconds
 """
+# What is sent to a plain server depends on the ids there of the key's other versions.
+_TAKE_OVER_KEYS = """
+    SELECT take_handover(v) FROM version v
+     WHERE same(bucket_id, %s) AND key = ANY (%s)
+       AND EXISTS (SELECT FROM replication_handover WHERE version_id = v.id OFFSET 0)
+     ORDER BY key, rank DESC
+"""
 _ADOPT = "SELECT adopt_version(v) FROM version v WHERE among(id, %s)"
 
 
@@ -161,6 +168,8 @@ class Sender:
     def _load(self, lane: str, keys: list[str]) -> list[list[Change]]:
         link = self._link
         backlog.lock_keys((), link.bucket_id, keys)
+        if not (link.is_tracked or self._target.keeps_identity):
+            statements.rows(_TAKE_OVER_KEYS, link.bucket_id, keys)
         store, bucket = blocking.store(), BucketView.of(link.bucket)
         find = partial(ordering.runs, link, lane, keys, is_plain=not self._target.keeps_identity)
         runs = find()

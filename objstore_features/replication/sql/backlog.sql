@@ -100,7 +100,11 @@ BEGIN
     links := links || ARRAY(
         SELECT link_id FROM wanted_links(v, NULL) w WHERE NOT is_tracked AND link_id <> ALL (links) AND EXISTS (
             SELECT FROM replication_plain_replica p
-            WHERE p.link_id = w.link_id AND p.identity = coalesce(v.source_id, v.id)));
+            WHERE p.link_id = w.link_id AND p.identity = coalesce(v.source_id, v.id)
+            UNION ALL
+            SELECT FROM replication_link l JOIN bucket b ON b.name = split_part(l.destination, ':', -1)
+            WHERE l.id = w.link_id AND l.remote_id IS NULL
+              AND EXISTS (SELECT FROM version WHERE same(id, replica_alias(b.id, v.id)) OFFSET 0)));
     FOREACH the_link IN ARRAY links LOOP
         IF the_link = ANY (queued) OR NOT is_plain_link(the_link) OR EXISTS (
             SELECT FROM replication_plain_replica

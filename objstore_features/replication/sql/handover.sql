@@ -95,17 +95,25 @@ BEGIN
 END
 $$;
 
--- For a version that a merge has just added to its home. If the two cells' links are unrelated, the home's rules
--- have treated it as a new version.
+-- For a version that a merge has just added to its home, whose rules have treated it as a new one.
 CREATE OR REPLACE FUNCTION merge_handover(v version, sent jsonb) RETURNS void LANGUAGE plpgsql AS $$
 BEGIN
+    -- That stands only if an earlier release handed the bucket over, so that its links got new ids.
     IF jsonb_typeof(sent) = 'object' AND (
-        SELECT bool_or(is_inherited OR sent ? id::text) IS NOT FALSE FROM replication_link WHERE bucket_id = v.bucket_id
+        NOT EXISTS (SELECT FROM namespace_holding WHERE bucket_id = v.bucket_id AND epoch > 0 AND replication_links IS NULL)
+        OR EXISTS (SELECT FROM replication_link WHERE bucket_id = v.bucket_id AND sent ? id::text)
     ) THEN
         PERFORM put_handover(v.bucket_id, v.id, sent);
         PERFORM take_handover(v);
+        -- A lock has brought it back, and its delete may have been replicated.
+        IF has_tombstone(v.bucket_id, v.key, coalesce(v.source_id, v.id)) AND v.replication <> 'REPLICA' THEN
+            DELETE FROM replication_transfer WHERE version_id = v.id AND action IN ('put', 'repair');
+            PERFORM queue_transfer(l.id, 'repair', v, false)
+            FROM replication_link l WHERE l.bucket_id = v.bucket_id AND sent -> l.id::text ? 'is_selected';
+        END IF;
     END IF;
     IF NOT has_dormant_replication(v.bucket_id) THEN
+        DELETE FROM replication_handover WHERE version_id = v.id;  -- if no link is left to take it
         PERFORM settle_replication(v.id);
     END IF;
 END

@@ -44,12 +44,6 @@ _NEWEST = """
                     WHERE link_id = %s AND identity = coalesce(v.source_id, v.id))
      ORDER BY rank LIMIT 1
 """
-# At a new home, the ids of newer versions may still be in their handovers.
-_TAKE_OVER_NEWER = """
-    SELECT take_handover(v) FROM version sent, version v
-     WHERE same(sent.id, %s) AND same(v.bucket_id, sent.bucket_id) AND same(v.key, sent.key)
-       AND v.rank < sent.rank ORDER BY v.rank DESC
-"""
 # The versions that are there and newer than one that has just arrived, unless they follow anyway.
 _REORDER = """
     SELECT (hidden.v).id, queue_transfer(%(link)s, 'reorder', hidden.v, false) FROM (
@@ -96,8 +90,6 @@ class PlainTarget(Target):
         hidden = []
         for one in finished:
             if one.action not in ("amend", "delete") and one.id not in self._skipped:
-                if not self._link.is_tracked:
-                    statements.rows(_TAKE_OVER_NEWER, one.version_id)
                 given = {"link": self._link.id, "version": one.version_id, "transfer": one.id}
                 hidden += [row[0] for row in statements.rows(_REORDER, **given)]
             self._skipped.discard(one.id)

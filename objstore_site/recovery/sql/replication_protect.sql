@@ -40,12 +40,14 @@ CREATE TEMP TABLE added_transfer (step int, place bigint, content jsonb) ON COMM
 -- The deletes that waited at the target for dormant rules, which have become active since.
 INSERT INTO added_transfer
 SELECT 1, place, jsonb_build_object('link_id', l.id, 'action', 'delete', 'key', one -> 1, 'version_id', one -> 2,
-                                    'is_marker', one -> 3, 'copies', one -> 4)
+                                    'is_marker', one -> 3)
   FROM dormant_at_target o, jsonb_array_elements(o.replication_deletes) WITH ORDINALITY waiting (one, place), edited_link l
  WHERE (l.bucket_id, l.destination) = (o.bucket_id, one ->> 0) AND NOT EXISTS (
        SELECT FROM version v WHERE (v.bucket_id, v.key, coalesce(v.source_id, v.id)) = (l.bucket_id, one ->> 1, (one ->> 2)::uuid));
-SELECT add_plain_replica((content ->> 'link_id')::uuid, (content ->> 'version_id')::uuid, content -> 'copies')
-  FROM added_transfer;
+SELECT add_plain_replica(l.id, (content ->> 'version_id')::uuid, copies.value)
+  FROM added_transfer JOIN edited_link l ON l.id = (content ->> 'link_id')::uuid
+  JOIN namespace_holding h USING (bucket_id), jsonb_each(h.deleted_copies) copies
+ WHERE copies.key = concat(content ->> 'version_id', ' ', l.destination);
 
 -- A local destination goes back too, so it may lose replicas that it has now. A key's oldest version is sent first.
 INSERT INTO added_transfer

@@ -5,11 +5,12 @@ import pytest
 from buckets.configuration.replication import ReplicationConfiguration, ReplicationRule
 from objstore_core.base.version import announcement
 from objstore_features.namespace import membership
-from objstore_features.namespace.mirror import mirrors, settings, tracking
+from objstore_features.namespace.mirror import comparison, mirrors, settings, tracking
 from objstore_features.namespace.mirror.sender import Sender
 from objstore_features.namespace.models import Mirror
 from objstore_features.namespace.transport import calls
 from objstore_features.replication.models import Link, Remote
+from storage_nodes.cluster import upgrades
 from tests.support.armed_cell import add_bucket, arm
 
 ARN = "arn:objstore:s3:minio::backup"
@@ -25,7 +26,11 @@ def photos(database):
 def answer(monkeypatch):
     """What the other cell says when a run begins."""
     fields = {"ticket": None, "incarnation": "1", "missing": [], "protocol": 2}
-    monkeypatch.setattr(calls, "call", lambda *_, **__: fields | {"missing": []})
+    others = {
+        "compare_versions": {"different": [], "extra": [], "stopped_at": None},
+        "list_uploads": [],
+    }
+    monkeypatch.setattr(calls, "call", lambda _, __, name, **___: others.get(name, fields))
     return fields
 
 
@@ -48,11 +53,11 @@ def test_only_a_replicating_bucket_waits_with_its_move_for_the_upgrade(photos, a
     if replicates:
         replicate(photos)
     mirrors.start(photos, "west", Mirror.Purpose.MOVE)
-    assert len(run_once().missing) == replicates
+    assert len(run_once().ties) == replicates
 
     answer |= announcement()
 
-    assert run_once().missing == []
+    assert run_once().ties == []
 
 
 def test_a_plain_server_is_a_tie_until_the_standby_is_upgraded(photos, answer):
@@ -69,7 +74,9 @@ def test_a_plain_server_is_a_tie_until_the_standby_is_upgraded(photos, answer):
         None,
     )
     assert len(run_once().ties) == 1
-    Mirror.objects.update(scan=None)
+    list(comparison.steps(run_once()))
+    assert run_once().ties == []
+    Mirror.objects.update(scan=tracking.FROM_THE_START)  # the weekly comparison
     assert run_once().ties == []
 
 
@@ -83,3 +90,19 @@ def test_an_upgraded_standby_has_no_tie_and_is_compared_once(photos, answer):
     run_once()
 
     assert Mirror.objects.get().scan is None
+
+
+def test_a_host_of_an_earlier_release_in_the_home_cell_outdates_the_copy(
+    photos, answer, monkeypatch
+):
+    replicate(photos)
+    answer |= announcement()
+    mirrors.start(photos, "west", Mirror.Purpose.STANDBY)
+    list(comparison.steps(run_once()))
+    with monkeypatch.context() as patch:
+        patch.setattr(upgrades, "is_on_all_hosts", lambda _: False)
+        assert len(run_once().ties) == 1
+
+    run_once()
+
+    assert Mirror.objects.get().scan == tracking.FROM_THE_START

@@ -1,10 +1,14 @@
 """After a move or a failover, each version still goes to its own destinations, and to no others."""
 
+from unittest.mock import Mock
+
 import orjson
 import pytest
 
+from buckets import directory
 from buckets.models import Bucket
 from objstore_core.django_helpers import statements
+from objstore_features.namespace.directory import claims
 from objstore_features.replication.models import Handover, Link, Selection, Transfer
 from objstore_features.replication.transfers import backlog, links
 from tests.objstore_features.replication.test_replication_backlog import (
@@ -178,6 +182,36 @@ def test_a_pass_forgets_nothing_while_the_rules_are_dormant(api, s3, versioned, 
     run(versioned)
 
     assert column(targets[0], "key") == ["k"]
+
+
+@each_place
+def test_dormant_rules_that_are_set_again_keep_their_backlog(api, s3, versioned, targets, place):
+    link(api, versioned, (targets[0], DELETES))
+    deleted = put(s3, versioned, "deleted")
+    run(versioned)
+    s3.delete_object(Bucket=versioned, Key="deleted", VersionId=deleted)
+    put(s3, versioned)
+    close(versioned, place)
+    with pytest.MonkeyPatch.context() as patch:
+        patch.setattr(directory, "joined", lambda: Mock(document_changing=claims.document_changing))
+        link(api, versioned, (targets[0], DELETES), (targets[1], {}))
+
+    run(versioned)
+
+    assert [column(one, "key") for one in targets] == [["k"], []]
+
+
+def test_a_local_replica_shows_where_an_earlier_release_sent_a_version(api, s3, versioned, targets):
+    link(api, versioned, (targets[0], {}))
+    put(s3, versioned)
+    run(versioned)
+    link(api, versioned, *((one, {}) for one in targets))
+    change_home(versioned, EARLIER)
+
+    run(versioned)
+
+    selected = Selection.objects.filter(link__bucket__name=versioned)
+    assert [one.link.target_bucket for one in selected] == [targets[0]]
 
 
 def test_a_version_that_is_deleted_leaves_no_handover(api, s3, versioned, targets):

@@ -215,7 +215,7 @@ def test_each_version_keeps_its_destinations_through_a_failover_and_a_merge(east
         wait_for_state()
         # As a standby that an earlier release has filled.
         east.sql(f"DELETE FROM replication_handover WHERE {OF_BUCKET} RETURNING 1", bucket)
-        outdated = f"UPDATE namespace_mirror SET sends_destinations = false WHERE {OF_BUCKET}"
+        outdated = f"UPDATE namespace_mirror SET handovers = '' WHERE {OF_BUCKET}"
         west.sql(f"{outdated} RETURNING id", bucket)
         link.refused.add(str(west.store.home))
         put(west, bucket, "waiting")
