@@ -15,6 +15,7 @@ from buckets.models import NamespaceEntry
 from objects.models import AccessSummary
 from objstore_core.base import clock
 from objstore_core.base.errors import CellUnavailable, StoreError
+from objstore_core.base.version import REPLICATION_HANDOVER
 from objstore_core.jobs.catalogue import MIRROR
 from objstore_core.jobs.enqueue import enqueue
 from objstore_core.jobs.models import FAILED, Job
@@ -26,6 +27,7 @@ from objstore_features.namespace.mirror import comparison, copies, tombstones, t
 from objstore_features.namespace.models import CellStatus, Mirror, PendingItem, SyncState
 from objstore_features.namespace.transport import calls
 from objstore_features.namespace.transport.calls import operation
+from objstore_features.replication.models import Link
 
 # A standby is compared with its home this often, even if nothing suggests a difference.
 COMPARE_EVERY = timedelta(days=7)
@@ -175,4 +177,8 @@ def _recheck_standbys(here: Membership) -> None:
         changed = idle.filter(cell=name).exclude(peer_incarnation__startswith=f"{incarnation} ")
         changed.update(state=Mirror.State.COPYING)
     known = NamespaceEntry.objects.filter(id=OuterRef("bucket_id"), standby=OuterRef("cell"))
-    idle.filter(~Exists(known) | ~Q(last_error="")).update(state=Mirror.State.COPYING)
+    # A standby that was upgraded since the last run lacks the versions' replication state.
+    upgraded = CellStatus.objects.filter(report__features__contains=[REPLICATION_HANDOVER])
+    replicates = Exists(Link.objects.filter(bucket_id=OuterRef("bucket_id")))
+    is_outdated = Q(replicates, handovers="", cell__in=upgraded.values("name"))
+    idle.filter(~Exists(known) | ~Q(last_error="") | is_outdated).update(state=Mirror.State.COPYING)

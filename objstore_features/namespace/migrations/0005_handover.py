@@ -18,6 +18,11 @@ class Migration(migrations.Migration):
             field=models.JSONField(help_text="Their ids at its home.", null=True),
         ),
         migrations.AddField(
+            model_name="holding",
+            name="replication_paused",
+            field=models.DateTimeField(help_text="Its rules are dormant here.", null=True),
+        ),
+        migrations.AddField(
             model_name="mirror",
             name="handovers",
             field=models.TextField(

@@ -145,9 +145,13 @@ def resume(bucket: Bucket) -> None:
                 waiting[kind] = body
     holdings = Holding.objects.filter(pk=bucket.id)
     holdings.update(dormant=waiting)
-    if ReplicationConfiguration.KIND not in waiting:
+    if ReplicationConfiguration.KIND in waiting:
+        holdings.filter(replication_paused=None).update(replication_paused=Now())
+    else:
+        if holding.replication_paused and ReplicationConfiguration.KIND in holding.dormant:
+            handover.send_since(bucket, holding.replication_paused)
         queue_deletes(bucket, holding.replication_deletes or [], holding.deleted_copies)
-        holdings.update(replication_deletes=None)
+        holdings.update(replication_deletes=None, replication_paused=None)
         handover.settle_without_rules(bucket)
 
 
@@ -178,9 +182,9 @@ def _missing_for(tenant_id: UUID, kind: str, body: Any) -> Iterator[str]:
     elif kind == ReplicationConfiguration.KIND:
         remotes = Remote.objects.values_list("name", "tenant_id")
         names = {name for name, owner in remotes if owner in owners}
-        for arn in sorted(ReplicationConfiguration.loads(body).destinations):
-            if (remote := parse_destination(arn)[0]) is not None and remote not in names:
-                yield f"the remote {remote}"
+        arns_used = ReplicationConfiguration.loads(body).destinations
+        used = {remote for arn in arns_used if (remote := parse_destination(arn)[0])}
+        yield from (f"the remote {name}" for name in sorted(used - names))
     elif kind == BucketEncryption.KIND and (key_id := BucketEncryption.from_row(body, "").key_id):
         try:
             kms.require_usable(key_id, tenant_id)
@@ -211,6 +215,7 @@ def _replication_columns(settings: Settings) -> dict[str, Any]:
         "deleted_copies": settings.get("deleted_copies") or None,
         # Null if they come from release 0.5.0 or an earlier one.
         "replication_links": settings.get("replication_links"),
+        "replication_paused": None,
     }
 
 

@@ -167,6 +167,7 @@ BEGIN
         END IF;
         RETURN result;
     ELSIF old.id IS NOT NULL THEN
+        PERFORM merge_copies(old, body -> 'destinations');
         result := commit_replica(body, versioning, moment);
         IF NOT old.is_marker THEN
             PERFORM mirror_merge_lock((SELECT v FROM version v WHERE same(id, old.id)), sent, unsent_since);

@@ -3,6 +3,7 @@
 from __future__ import annotations
 
 from collections.abc import Iterable, Mapping, Sequence
+from datetime import datetime
 from typing import Any, NamedTuple
 from uuid import UUID
 
@@ -98,6 +99,12 @@ def create_links(bucket: Bucket, rules: ReplicationConfiguration, ids: Mapping[s
         claims.check(Link.objects.create(bucket=bucket, destination=arn, **fields))
     # The former home may not have finished its backfill. Nothing that it has sent is sent again.
     backlog.resync(bucket.id, table_files.backfill_after_edit(view, None, rules))
+
+
+def send_since(bucket: Bucket, paused: datetime) -> None:
+    """Send what was written while the rules were dormant."""
+    for link in Link.objects.filter(bucket=bucket).select_related("bucket"):
+        links.verify(link, repair=True, everything=True, since=paused, actor="system")
 
 
 def settle_without_rules(bucket: Bucket) -> None:

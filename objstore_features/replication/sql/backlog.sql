@@ -163,6 +163,7 @@ BEGIN
             UNION SELECT link_id FROM wanted_links(NEW, NEW.tags)) links;
     END IF;
     IF current_origin() <> 'replication' THEN
+        PERFORM hold_amend(NEW) WHERE NEW.replication <> 'REPLICA';
         PERFORM queue_transfer(link_id, 'amend', NEW, false) FROM (
             SELECT s.link_id FROM replication_selection s
             WHERE s.version_id = NEW.id AND EXISTS (SELECT FROM replication_link l WHERE l.id = s.link_id OFFSET 0)

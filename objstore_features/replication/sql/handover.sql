@@ -20,6 +20,9 @@ CREATE OR REPLACE FUNCTION version_destinations(v version) RETURNS jsonb LANGUAG
             WHERE version_id = v.id AND action <> 'delete' GROUP BY 1, 2) actions
         GROUP BY link_id
         UNION ALL
+        SELECT link_id, 'since', to_jsonb(floor(extract(epoch FROM min(since)))::bigint) FROM replication_transfer
+        WHERE version_id = v.id AND action <> 'delete' GROUP BY link_id
+        UNION ALL
         SELECT l.id, 'copies', coalesce(p.former_ids, '[]') || to_jsonb(p.remote_id)
         FROM replication_link l, LATERAL (
             SELECT * FROM replication_plain_replica
@@ -91,6 +94,49 @@ BEGIN
             PERFORM queue_transfer(one.link_id, waiting, v, waiting <> 'amend') WHERE NOT EXISTS (
                 SELECT FROM replication_transfer WHERE version_id = v.id AND link_id = one.link_id AND action = waiting);
         END LOOP;
+        -- The former home may have sent it since, and a plain server would get a second copy.
+        UPDATE replication_transfer
+        SET since = queued, attempted_at = CASE WHEN action <> 'amend' THEN queued END
+        FROM to_timestamp((one.state ->> 'since')::bigint) queued
+        WHERE version_id = v.id AND link_id = one.link_id AND action <> 'delete' AND since > queued;
+    END LOOP;
+END
+$$;
+
+-- At a home whose rules are dormant, a change of tags, ACL or lock waits in the version's handover.
+CREATE OR REPLACE FUNCTION hold_amend(v version) RETURNS void LANGUAGE plpgsql AS $$
+DECLARE
+    held jsonb;
+BEGIN
+    IF NOT has_dormant_replication(v.bucket_id)
+       OR EXISTS (SELECT FROM bucket_document WHERE bucket_id = v.bucket_id AND kind = 'cell_role' AND body <> 'fenced') THEN
+        RETURN;
+    END IF;
+    SELECT jsonb_object_agg(key, CASE WHEN value -> 'waiting' ? 'amend' THEN value ELSE
+        value || jsonb_build_object('waiting', coalesce(value -> 'waiting', '[]') || '"amend"') END)
+    INTO held FROM jsonb_each(version_destinations(v));
+    PERFORM put_handover(v.bucket_id, v.id, held);
+END
+$$;
+
+-- For a version that both copies of a merge have: the former home may have sent it to a plain server too.
+CREATE OR REPLACE FUNCTION merge_copies(v version, sent jsonb) RETURNS void LANGUAGE plpgsql AS $$
+DECLARE
+    one record;
+BEGIN
+    IF jsonb_typeof(sent) IS DISTINCT FROM 'object' THEN
+        RETURN;
+    END IF;
+    PERFORM take_handover(v);
+    FOR one IN SELECT id, sent -> id::text -> 'copies' AS copies FROM replication_link
+               WHERE bucket_id = v.bucket_id AND sent -> id::text ? 'copies' LOOP
+        PERFORM add_plain_replica(one.id, coalesce(v.source_id, v.id), one.copies);
+        UPDATE replication_plain_replica p
+        SET former_ids = (SELECT coalesce(jsonb_agg(DISTINCT copy), '[]')
+                          FROM jsonb_array_elements_text(coalesce(p.former_ids, '[]') || one.copies) copy
+                          WHERE copy NOT IN ('', p.remote_id))
+        WHERE link_id = one.id AND identity = coalesce(v.source_id, v.id)
+          AND NOT (coalesce(former_ids, '[]') || to_jsonb(remote_id)) @> one.copies;
     END LOOP;
 END
 $$;

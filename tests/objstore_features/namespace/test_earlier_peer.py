@@ -3,11 +3,13 @@
 import pytest
 
 from buckets.configuration.replication import ReplicationConfiguration, ReplicationRule
+from buckets.models import NamespaceEntry
+from objstore_core.base import clock
 from objstore_core.base.version import announcement
-from objstore_features.namespace import membership
+from objstore_features.namespace import membership, upkeep
 from objstore_features.namespace.mirror import comparison, mirrors, settings, tracking
 from objstore_features.namespace.mirror.sender import Sender
-from objstore_features.namespace.models import Mirror
+from objstore_features.namespace.models import CellStatus, Mirror
 from objstore_features.namespace.transport import calls
 from objstore_features.replication.models import Link, Remote
 from storage_nodes.cluster import upgrades
@@ -106,3 +108,22 @@ def test_a_host_of_an_earlier_release_in_the_home_cell_outdates_the_copy(
     run_once()
 
     assert Mirror.objects.get().scan == tracking.FROM_THE_START
+
+
+@pytest.mark.parametrize("replicates", [False, True])
+@pytest.mark.parametrize("is_upgraded", [False, True])
+def test_an_idle_mirror_notices_the_upgrade_of_its_standby(photos, replicates, is_upgraded):
+    if replicates:
+        replicate(photos)
+    mirrors.start(photos, "west", Mirror.Purpose.STANDBY)
+    NamespaceEntry.objects.update(standby="west")
+    idle = {"state": Mirror.State.FOLLOWING, "scan": None, "scanned": clock.now()}
+    Mirror.objects.update(**idle, peer_incarnation="1 1")
+    report = {"incarnation": "1"} | (announcement() if is_upgraded else {})
+    CellStatus.objects.update_or_create(
+        name="west", defaults={"report": report, "seen": clock.now()}
+    )
+
+    upkeep._recheck_standbys(membership.require())
+
+    assert (Mirror.objects.get().state == Mirror.State.COPYING) == (replicates and is_upgraded)

@@ -9,6 +9,7 @@ from buckets import directory
 from buckets.models import Bucket
 from objstore_core.django_helpers import statements
 from objstore_features.namespace.directory import claims
+from objstore_features.namespace.mirror import settings
 from objstore_features.replication.models import Handover, Link, Selection, Transfer
 from objstore_features.replication.transfers import backlog, links
 from tests.objstore_features.replication.test_replication_backlog import (
@@ -199,6 +200,31 @@ def test_dormant_rules_that_are_set_again_keep_their_backlog(api, s3, versioned,
     run(versioned)
 
     assert [column(one, "key") for one in targets] == [["k"], []]
+
+
+@each_place
+def test_what_changes_while_the_cell_lacks_a_remote_is_sent_later(
+    api, s3, versioned, targets, place
+):
+    link(api, versioned, (targets[0], {}))
+    put(s3, versioned)
+    run(versioned)
+    close(versioned, place)
+    with pytest.MonkeyPatch.context() as patch:
+        patch.setattr(settings, "_missing_for", lambda *_: ["the remote"])
+        reopen(versioned)
+    for value in "12":
+        retag(s3, versioned, value)
+    put(s3, versioned, "new")
+    assert [list(one.destinations.values()) for one in held(versioned)] == [
+        [{"is_selected": True, "waiting": ["amend"]}]
+    ]
+    reopen(versioned)
+
+    run(versioned)
+
+    assert column(targets[0], "tags") == [{"t": "2"}, {}]
+    assert column(versioned, "replication") == ["COMPLETED"] * 2
 
 
 def test_a_local_replica_shows_where_an_earlier_release_sent_a_version(api, s3, versioned, targets):

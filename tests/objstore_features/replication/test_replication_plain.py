@@ -266,6 +266,22 @@ def test_a_new_home_knows_the_servers_ids(pair, place):
     assert PlainReplica.objects.count() == 1
 
 
+def test_a_new_home_finds_the_copy_that_its_former_home_had_just_sent(pair):
+    pair.link()
+    version = pair.put(b"once")
+    waiting = list(Transfer.objects.all())
+    pair.run()
+    PlainReplica.objects.all().delete()  # as the standby last heard of it
+    Transfer.objects.bulk_create(waiting)
+    change_home(pair.bucket)
+
+    pair.run()
+    assert pair.there() == [b"once"]
+    pair.delete(VersionId=version)
+    pair.run()
+    assert pair.there() == []
+
+
 def test_only_a_repair_brings_back_what_was_deleted_there(pair):
     pair.link(existing_objects=True)
     pair.put(b"x")

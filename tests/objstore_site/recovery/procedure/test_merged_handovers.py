@@ -8,7 +8,7 @@ from objstore_core.base.names import new_id
 from objstore_core.django_helpers import statements
 from objstore_features.namespace.mirror import settings
 from objstore_features.namespace.models import Holding
-from objstore_features.replication.models import Handover, Link, Transfer
+from objstore_features.replication.models import Handover, Link, PlainReplica, Transfer
 from tests.objstore_site.recovery.procedure.test_missed_deletes_in_cells import Shared
 
 ARN = "arn:aws:s3:::backup"
@@ -70,3 +70,15 @@ def test_a_version_that_comes_back_is_restored_at_its_destination(home):
 
     state = {"is_selected": True, "waiting": ["amend"]}
     assert merge(home, link.id, state, id_=id_) == ("PENDING", ["amend", "repair"])
+
+
+@pytest.mark.parametrize("own", [None, "first", "second"])
+def test_the_home_learns_of_a_copy_that_the_former_one_sent_to_a_plain_server(home, own):
+    link = add_link(home)
+    if own:
+        PlainReplica.objects.create(link=link, identity=home.id, remote_id=own)
+
+    merge(home, link.id, {"is_selected": True, "copies": ["first"]}, id_=home.id)
+
+    found = PlainReplica.objects.get()
+    assert [*(found.former_ids or ()), found.remote_id] == sorted({"first", own or "first"})
