@@ -144,7 +144,9 @@ class Holding(models.Model):
     replication_deletes = models.JSONField(null=True, help_text="That its home had not sent yet.")
     deleted_copies = models.JSONField(null=True, help_text="The ids that plain servers gave those.")
     replication_links = models.JSONField(null=True, help_text="Their ids at its home.")
-    replication_paused = models.DateTimeField(null=True, help_text="Its rules are dormant here.")
+    replication_paused = models.JSONField(
+        null=True, help_text="By destination, since when it missed new versions."
+    )
     unlisted_since = models.DateTimeField(null=True, help_text="The directory lacks the bucket.")
     lacks_drives_since = models.DateTimeField(null=True, help_text="Too many drives have failed.")
 

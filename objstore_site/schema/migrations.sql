@@ -5374,7 +5374,7 @@ ALTER TABLE "namespace_state" ADD COLUMN "unconfirmed" jsonb NULL;
 -- migration objstore_namespace.0005_handover
 ALTER TABLE "namespace_holding" ADD COLUMN "deleted_copies" jsonb NULL;
 ALTER TABLE "namespace_holding" ADD COLUMN "replication_links" jsonb NULL;
-ALTER TABLE "namespace_holding" ADD COLUMN "replication_paused" timestamp with time zone NULL;
+ALTER TABLE "namespace_holding" ADD COLUMN "replication_paused" jsonb NULL;
 ALTER TABLE "namespace_mirror" ADD COLUMN "handovers" text DEFAULT '' NOT NULL;
 
 -- migration tenants.0008_service_accounts

@@ -20,7 +20,9 @@ class Migration(migrations.Migration):
         migrations.AddField(
             model_name="holding",
             name="replication_paused",
-            field=models.DateTimeField(help_text="Its rules are dormant here.", null=True),
+            field=models.JSONField(
+                help_text="By destination, since when it missed new versions.", null=True
+            ),
         ),
         migrations.AddField(
             model_name="mirror",

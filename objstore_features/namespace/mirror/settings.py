@@ -146,12 +146,13 @@ def resume(bucket: Bucket) -> None:
     holdings = Holding.objects.filter(pk=bucket.id)
     holdings.update(dormant=waiting)
     if ReplicationConfiguration.KIND in waiting:
-        holdings.filter(replication_paused=None).update(replication_paused=Now())
+        rules = ReplicationConfiguration.loads(waiting[ReplicationConfiguration.KIND])
+        now = int(statements.one("SELECT now()").timestamp())
+        paused = dict.fromkeys(rules.destinations, now) | (holding.replication_paused or {})
+        holdings.update(replication_paused=paused)
     else:
-        if holding.replication_paused and ReplicationConfiguration.KIND in holding.dormant:
-            handover.send_since(bucket, holding.replication_paused)
         queue_deletes(bucket, holding.replication_deletes or [], holding.deleted_copies)
-        holdings.update(replication_deletes=None, replication_paused=None)
+        holdings.update(replication_deletes=None)
         handover.settle_without_rules(bucket)
 
 
@@ -206,7 +207,12 @@ def _replication(bucket: Bucket, holding: Holding, dormant: dict[str, Any]) -> S
         copies |= holding.deleted_copies or {}
     has_rules = ReplicationConfiguration.KIND in dormant
     ids = (handover.link_ids(bucket.id) or holding.replication_links) if has_rules else {}
-    return {"replication_deletes": deletes, "deleted_copies": copies, "replication_links": ids}
+    return {
+        "replication_deletes": deletes,
+        "deleted_copies": copies,
+        "replication_links": ids,
+        "replication_paused": holding.replication_paused,
+    }
 
 
 def _replication_columns(settings: Settings) -> dict[str, Any]:
@@ -215,7 +221,7 @@ def _replication_columns(settings: Settings) -> dict[str, Any]:
         "deleted_copies": settings.get("deleted_copies") or None,
         # Null if they come from release 0.5.0 or an earlier one.
         "replication_links": settings.get("replication_links"),
-        "replication_paused": None,
+        "replication_paused": settings.get("replication_paused"),
     }
 
 

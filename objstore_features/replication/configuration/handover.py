@@ -3,7 +3,6 @@
 from __future__ import annotations
 
 from collections.abc import Iterable, Mapping, Sequence
-from datetime import datetime
 from typing import Any, NamedTuple
 from uuid import UUID
 
@@ -37,14 +36,20 @@ SELECT jsonb_build_array(l.destination, t.key, t.version_id, t.is_marker, (
 _TAKE_DORMANT = """
 UPDATE namespace_holding h SET replication_deletes = NULL FROM namespace_holding old
  WHERE h.bucket_id = %s AND old.bucket_id = h.bucket_id AND h.dormant ? 'replication'
-RETURNING jsonb_build_array(coalesce(old.replication_links, '{}'),
+RETURNING jsonb_build_array(old.dormant -> 'replication', coalesce(old.replication_links, '{}'),
     coalesce(old.replication_deletes, '[]'), coalesce(old.deleted_copies, '{}'))::text
+"""
+_END_PAUSE = """
+UPDATE namespace_holding SET replication_paused = (
+    SELECT jsonb_object_agg(key, value) FROM jsonb_each(replication_paused) WHERE key = ANY (%s))
+ WHERE bucket_id = %s AND replication_paused IS NOT NULL
 """
 
 
 class Dormant(NamedTuple):
     """What came with rules that this cell has not been able to apply."""
 
+    rules: ReplicationConfiguration
     link_ids: dict[str, str]
     deletes: list[Delete]
     copies: Copies
@@ -73,7 +78,10 @@ def waiting_deletes(bucket: Bucket, limit: int) -> tuple[list[Delete], Copies]:
 def take_dormant(bucket_id: UUID) -> Dormant | None:
     """Call it before rules are replaced or deleted. None unless they are dormant."""
     found = statements.rows(_TAKE_DORMANT, bucket_id)
-    return Dormant(*orjson.loads(found[0][0])) if found else None
+    if not found:
+        return None
+    body, *rest = orjson.loads(found[0][0])
+    return Dormant(ReplicationConfiguration.loads(body), *rest)
 
 
 def link_fields(destination: str, ids: Mapping[str, str]) -> dict[str, Any]:
@@ -101,10 +109,12 @@ def create_links(bucket: Bucket, rules: ReplicationConfiguration, ids: Mapping[s
     backlog.resync(bucket.id, table_files.backfill_after_edit(view, None, rules))
 
 
-def send_since(bucket: Bucket, paused: datetime) -> None:
-    """Send what was written while the rules were dormant."""
-    for link in Link.objects.filter(bucket=bucket).select_related("bucket"):
-        links.verify(link, repair=True, everything=True, since=paused, actor="system")
+def end_pause(
+    bucket_id: UUID, before: ReplicationConfiguration | None, rules: ReplicationConfiguration | None
+) -> None:
+    """After an edit. Another filter has no claim to what was written while rules were dormant."""
+    kept = rules.destinations - rules.rescoped_since(before) if rules else set()
+    statements.changed(_END_PAUSE, sorted(kept), bucket_id)
 
 
 def settle_without_rules(bucket: Bucket) -> None:

@@ -95,6 +95,7 @@ def _replace(
             fields |= handover.link_fields(arn, dormant.link_ids) if dormant else {}
             # `backlog.start` holds a lock, so of two tenants only one can claim a destination.
             claims.check(Link.objects.create(bucket_id=bucket.id, destination=arn, **fields))
+        handover.end_pause(bucket.id, dormant.rules if dormant else before, rules)
         if dormant:
             handover.queue_deletes(bucket.id, dormant.deletes, dormant.copies)
         backfill = table_files.backfill_after_edit(bucket, before, rules) if rules else set()

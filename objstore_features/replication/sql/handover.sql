@@ -119,6 +119,31 @@ BEGIN
 END
 $$;
 
+-- Select a version that was written while the rules were dormant. `paused` has that time for each destination.
+CREATE OR REPLACE FUNCTION select_missed(the_version uuid, paused jsonb) RETURNS void LANGUAGE plpgsql AS $$
+DECLARE
+    v version;
+    the_link uuid;
+BEGIN
+    SELECT * INTO v FROM version WHERE same(id, the_version) AND replication IS NULL;
+    IF NOT FOUND THEN
+        RETURN;
+    END IF;
+    FOR the_link IN
+        SELECT l.id FROM replication_link l
+        WHERE l.bucket_id = v.bucket_id AND l.id IN (SELECT link_id FROM wanted_links(v, v.tags))
+          AND v.last_modified >= to_timestamp((paused ->> l.destination)::bigint)
+          -- As `confine_rename_marker` does.
+          AND NOT EXISTS (SELECT FROM version n WHERE v.is_marker AND same(n.id, renamed_to(v.bucket_id, v.id))
+                             AND l.id NOT IN (SELECT link_id FROM wanted_links(n, n.tags)))
+    LOOP
+        IF select_version(the_link, v.id) THEN
+            PERFORM queue_transfer(the_link, 'put', v, false);
+        END IF;
+    END LOOP;
+END
+$$;
+
 -- For a version that both copies of a merge have: the former home may have sent it to a plain server too.
 CREATE OR REPLACE FUNCTION merge_copies(v version, sent jsonb) RETURNS void LANGUAGE plpgsql AS $$
 DECLARE

@@ -164,9 +164,14 @@ class PlainTarget(Target):
         ]
         if not similar:
             return None
-        known = await self._ids_of_others(None, [one.id for one in similar])
+        known = await self._ids_of_others(None, [one.id for one in listed])
         for one in similar:
-            if one.id not in known and (one.is_marker or await upload.is_copy(manifest, one)):
+            if one.id in known:
+                continue
+            if one.is_marker:  # one that does not hide our copies is somebody else's
+                if all(one.modified >= ours.modified for ours in listed if ours.id in known):
+                    return one.id
+            elif await upload.is_copy(manifest, one):
                 return one.id
         return None
 

@@ -26,6 +26,15 @@ _VERSIONS = """
      ORDER BY key, rank DESC LIMIT %s
 """
 _RESYNC = "SELECT resync_version(id, %s::uuid[]) FROM unnest(%s::uuid[]) id"
+_OF_CELL = """
+    SELECT dormant ? 'replication', replication_paused::text FROM namespace_holding
+     WHERE bucket_id = %s
+"""
+_SELECT_MISSED = "SELECT select_missed(id, %s::jsonb) FROM unnest(%s::uuid[]) id"
+_END_PAUSE = """
+    UPDATE namespace_holding SET replication_paused = NULL
+     WHERE bucket_id = %s AND replication_paused IS NOT NULL AND NOT dormant ? 'replication'
+"""
 
 
 def step(request: Resync, key: str, rank: int) -> tuple[str, int] | None:
@@ -45,13 +54,16 @@ def _step(request: Resync, key: str, rank: int, tables: TableFiles) -> tuple[str
     ids = [row[0] for row in rows]
     backlog.lock_keys(ids, bucket_id)
     # Without links, the pass would forget what waits. Another begins when the rules apply again.
-    if statements.one("SELECT has_dormant_replication(%s)", bucket_id):
+    is_dormant, paused = next(iter(statements.rows(_OF_CELL, bucket_id)), (False, None))
+    if is_dormant:
         return None
     backfill = [
         link.id
         for link in Link.objects.filter(bucket_id=bucket_id).defer("report")
         if link.destination in request.backfill or not link.is_tracked
     ]
+    if paused:
+        statements.rows(_SELECT_MISSED, paused, ids)
     statements.rows(_RESYNC, backfill, ids)
     tables.queue([(row[0], row[1]) for row in rows])
     return rows[-1][1], rows[-1][2]
@@ -64,6 +76,7 @@ def finish(request: Resync) -> bool:
     if not Resync.objects.filter(bucket_id=request.bucket_id, token=request.token).delete()[0]:
         return False
     Link.objects.filter(bucket_id=request.bucket_id, is_tracked=False).update(is_tracked=True)
+    statements.changed(_END_PAUSE, request.bucket_id)
     return True
 
 

@@ -10,6 +10,7 @@ from buckets.models import Bucket
 from objstore_core.django_helpers import statements
 from objstore_features.namespace.directory import claims
 from objstore_features.namespace.mirror import settings
+from objstore_features.namespace.models import Holding
 from objstore_features.replication.models import Handover, Link, Selection, Transfer
 from objstore_features.replication.transfers import backlog, links
 from tests.objstore_features.replication.test_replication_backlog import (
@@ -38,8 +39,12 @@ def repair(bucket, **options):
     run(bucket)
 
 
+def id_of(bucket):
+    return Bucket.objects.get(name=bucket).id
+
+
 def held(bucket):
-    return Handover.objects.filter(bucket_id=Bucket.objects.get(name=bucket).id)
+    return Handover.objects.filter(bucket_id=id_of(bucket))
 
 
 @also_earlier
@@ -193,38 +198,80 @@ def test_dormant_rules_that_are_set_again_keep_their_backlog(api, s3, versioned,
     s3.delete_object(Bucket=versioned, Key="deleted", VersionId=deleted)
     put(s3, versioned)
     close(versioned, place)
-    with pytest.MonkeyPatch.context() as patch:
-        patch.setattr(directory, "joined", lambda: Mock(document_changing=claims.document_changing))
-        link(api, versioned, (targets[0], DELETES), (targets[1], {}))
+    replace_dormant(api, versioned, (targets[0], DELETES), (targets[1], {}))
 
     run(versioned)
 
     assert [column(one, "key") for one in targets] == [["k"], []]
 
 
+def open_without_remote(bucket, place):
+    close(bucket, place)
+    with pytest.MonkeyPatch.context() as patch:
+        patch.setattr(settings, "_missing_for", lambda *_: ["the remote"])
+        reopen(bucket)
+
+
+def replace_dormant(api, bucket, *rules):
+    with pytest.MonkeyPatch.context() as patch:
+        patch.setattr(directory, "joined", lambda: Mock(document_changing=claims.document_changing))
+        link(api, bucket, *rules)
+
+
 @each_place
+@pytest.mark.parametrize("remedy", ["remote", "move", "rules"])
 def test_what_changes_while_the_cell_lacks_a_remote_is_sent_later(
-    api, s3, versioned, targets, place
+    api, s3, versioned, targets, place, remedy
 ):
     link(api, versioned, (targets[0], {}))
     put(s3, versioned)
     run(versioned)
-    close(versioned, place)
-    with pytest.MonkeyPatch.context() as patch:
-        patch.setattr(settings, "_missing_for", lambda *_: ["the remote"])
-        reopen(versioned)
+    open_without_remote(versioned, place)
     for value in "12":
         retag(s3, versioned, value)
-    put(s3, versioned, "new")
+    for key in ("new", "replica"):
+        put(s3, versioned, key)
+    versions(versioned).filter(key="replica").update(replication="REPLICA")
     assert [list(one.destinations.values()) for one in held(versioned)] == [
         [{"is_selected": True, "waiting": ["amend"]}]
     ]
-    reopen(versioned)
+    if remedy == "rules":
+        replace_dormant(api, versioned, (targets[0], {}))
+    elif remedy == "move":
+        change_home(versioned)
+    else:
+        reopen(versioned)
 
     run(versioned)
 
     assert column(targets[0], "tags") == [{"t": "2"}, {}]
-    assert column(versioned, "replication") == ["COMPLETED"] * 2
+    assert column(versioned, "replication") == ["COMPLETED", "COMPLETED", "REPLICA"]
+    assert not Holding.objects.filter(replication_paused__isnull=False, pk=id_of(versioned))
+
+
+def test_a_widened_rule_gets_nothing_from_while_it_was_dormant(api, s3, versioned, targets):
+    link(api, versioned, (targets[0], {"prefix": "press/"}))
+    open_without_remote(versioned, "copy")
+    put(s3, versioned, "secret")
+    replace_dormant(api, versioned, (targets[0], {}))
+
+    run(versioned)
+
+    assert column(targets[0], "key") == []
+
+
+def test_a_version_from_before_the_pause_is_not_caught_up(api, s3, versioned, targets):
+    put(s3, versioned, "old")
+    link(api, versioned, (targets[0], {}))
+    open_without_remote(versioned, "copy")
+    holding = Holding.objects.get(pk=id_of(versioned))
+    later = {arn: since + 60 for arn, since in holding.replication_paused.items()}
+    Holding.objects.filter(pk=holding.pk).update(replication_paused=later)
+    reopen(versioned)
+
+    run(versioned)
+
+    assert column(targets[0], "key") == []
 
 
 def test_a_local_replica_shows_where_an_earlier_release_sent_a_version(api, s3, versioned, targets):

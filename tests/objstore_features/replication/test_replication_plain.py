@@ -282,6 +282,19 @@ def test_a_new_home_finds_the_copy_that_its_former_home_had_just_sent(pair):
     assert pair.there() == []
 
 
+def test_a_new_home_does_not_take_somebody_elses_marker_for_its_own(pair):
+    pair.link()
+    pair.put(b"deleted")
+    pair.delete()
+    pair.minio.put_object(**pair.where, Body=b"theirs")
+    pair.minio.delete_object(**pair.where)
+    change_home(pair.bucket)
+
+    pair.run(2)
+
+    assert pair.there() == [b"theirs", None, b"deleted", None]
+
+
 def test_only_a_repair_brings_back_what_was_deleted_there(pair):
     pair.link(existing_objects=True)
     pair.put(b"x")
