@@ -196,6 +196,7 @@ BEGIN
         SELECT r.version_id FROM object_rename r
         WHERE r.created < now() - interval '1 day'
           AND NOT EXISTS (SELECT FROM replication_transfer t WHERE t.version_id = r.marker_id)
+          AND NOT EXISTS (SELECT FROM namespace_holding h WHERE h.bucket_id = r.bucket_id AND h.replication_paused IS NOT NULL)
           AND NOT EXISTS (
               SELECT FROM namespace_mirror m WHERE m.bucket_id = r.bucket_id AND (m.scan IS NOT NULL OR EXISTS (
                   SELECT FROM namespace_pending p WHERE p.mirror_id = m.id AND p.item_id IN (r.source_id, r.marker_id))))

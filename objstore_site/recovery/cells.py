@@ -62,8 +62,8 @@ UPDATE namespace_holding h
    SET dormant = o.dormant || h.dormant,
        replication_deletes = CASE WHEN o.dormant ? 'replication' THEN o.replication_deletes
                                   ELSE h.replication_deletes END,
-       replication_paused = CASE WHEN o.dormant ? 'replication' THEN o.replication_paused
-                                 ELSE h.replication_paused END
+       replication_paused = CASE WHEN h.bucket_id IN (TABLE edited_rules) THEN h.replication_paused
+                                 ELSE o.replication_paused END
   FROM (SELECT bucket_id, replication_deletes, replication_paused,
                CASE WHEN bucket_id IN (TABLE edited_rules) THEN dormant - 'replication'
                     ELSE dormant END AS dormant FROM dormant_at_target) o

@@ -31,6 +31,13 @@ SELECT name FROM bucket b WHERE id = %s AND EXISTS (
        AND NOT EXISTS (SELECT FROM later.version t WHERE t.id = v.id))
 """
 _UNTRACK = "UPDATE replication_link SET is_tracked = false WHERE id = %s"
+# The pass then selects the returning versions that were written while the rule was dormant.
+_PAUSE_AGAIN = """
+UPDATE namespace_holding h
+   SET replication_paused = coalesce(h.replication_paused, '{}') || jsonb_build_object(key, value)
+  FROM dormant_at_target o, jsonb_each(o.replication_paused)
+ WHERE o.bucket_id = h.bucket_id AND h.bucket_id = %s AND key = %s
+"""
 _UNFINISHED = """
 SELECT DISTINCT b.name FROM later.replication_resync t JOIN bucket b ON b.id = t.bucket_id
   JOIN replication_link l ON l.bucket_id = b.id AND t.backfill ? l.destination
@@ -89,6 +96,8 @@ class EditedRules:
             for destination in older.configuration.destinations & restored.routes.keys():
                 link, former = restored.routes[destination].link, older.routes.get(destination)
                 is_unchanged = restored.selection(destination) == older.selection(destination)
+                if is_unchanged:
+                    self._stage.run(_PAUSE_AGAIN, bucket, destination)
                 if former is None and is_unchanged:
                     # As when dormant rules become active, the link then sends what is pending.
                     self._stage.run(_UNTRACK, link)

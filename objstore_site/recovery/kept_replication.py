@@ -16,7 +16,7 @@ _PREPARE_RESTORE = """
 CREATE TEMP TABLE remote_at_target ON COMMIT DROP AS SELECT id, endpoint FROM remote;
 CREATE TEMP TABLE dormant_at_target ON COMMIT DROP AS
 SELECT bucket_id, dormant, replication_deletes, replication_paused FROM namespace_holding
- WHERE dormant <> '{}';
+ WHERE dormant <> '{}' OR replication_paused IS NOT NULL;
 CREATE TEMP TABLE edited_rules (bucket_id uuid) ON COMMIT DROP
 """
 _DORMANT_RULES = """

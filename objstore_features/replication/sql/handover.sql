@@ -134,8 +134,10 @@ BEGIN
         WHERE l.bucket_id = v.bucket_id AND l.id IN (SELECT link_id FROM wanted_links(v, v.tags))
           AND v.last_modified >= to_timestamp((paused ->> l.destination)::bigint)
           -- As `confine_rename_marker` does.
-          AND NOT EXISTS (SELECT FROM version n WHERE v.is_marker AND same(n.id, renamed_to(v.bucket_id, v.id))
-                             AND l.id NOT IN (SELECT link_id FROM wanted_links(n, n.tags)))
+          AND NOT EXISTS (
+              SELECT FROM object_rename r WHERE v.is_marker AND r.marker_id = v.id AND l.id NOT IN (
+                  SELECT link_id FROM matching_links(
+                      v.bucket_id, r.key, coalesce((SELECT tags FROM version WHERE same(id, r.version_id)), '{}'))))
     LOOP
         IF select_version(the_link, v.id) THEN
             PERFORM queue_transfer(the_link, 'put', v, false);

@@ -72,6 +72,7 @@ def _step(request: Resync, key: str, rank: int, tables: TableFiles) -> tuple[str
 @transaction.atomic
 def finish(request: Resync) -> bool:
     """End the pass. False if another was requested meanwhile."""
+    backlog.lock_keys((), request.bucket_id)  # a change of home takes the next two in either order
     backlog.lock()
     if not Resync.objects.filter(bucket_id=request.bucket_id, token=request.token).delete()[0]:
         return False

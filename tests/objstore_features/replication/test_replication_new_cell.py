@@ -260,6 +260,23 @@ def test_a_widened_rule_gets_nothing_from_while_it_was_dormant(api, s3, versione
     assert column(targets[0], "key") == []
 
 
+def test_a_rename_out_of_a_dormant_rule_leaves_the_old_name_there(api, s3, versioned, targets):
+    link(api, versioned, (targets[0], DELETES | {"prefix": "press/"}))
+    for key in ("press/deleted", "press/renamed"):
+        put(s3, versioned, key)
+    run(versioned)
+    open_without_remote(versioned, "copy")
+    s3.delete_object(Bucket=versioned, Key="press/deleted")
+    s3.rename_object(Bucket=versioned, Key="private", RenameSource=f"{versioned}/press/renamed")
+    statements.changed("UPDATE object_rename SET created = now() - interval '2 days'")
+    statements.rows("SELECT forget_renames(1000)")
+    reopen(versioned)
+
+    run(versioned)
+
+    assert column(targets[0], "is_marker") == [True, False, False]
+
+
 def test_a_version_from_before_the_pause_is_not_caught_up(api, s3, versioned, targets):
     put(s3, versioned, "old")
     link(api, versioned, (targets[0], {}))

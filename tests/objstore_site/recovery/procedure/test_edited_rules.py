@@ -375,6 +375,30 @@ def test_what_waited_for_dormant_rules_is_sent_or_reported(source, copy, is_edit
     assert (f"replication verify {bucket.bucket} --repair" in said) == is_edited
 
 
+@pytest.mark.parametrize("target", ["dormant", "awake", "dormant and then widened"])
+def test_what_was_written_while_rules_were_dormant_is_sent_if_it_returns(source, copy, target):
+    bucket, arn = narrow_rule(source, False)
+    make_dormant(bucket, arn)
+    Holding.objects.update(replication_deletes=None, replication_paused={arn: 0})
+    for key in ("press/returns", "secret"):
+        put(source, bucket, key)
+    if target != "awake":
+        copy.fork()
+    wake(bucket)
+    if target == "awake":
+        copy.fork()
+    list(replication_resync(str(control.get(bucket.bucket).id), None, None))
+    for key in ("press/returns", "secret"):
+        erase(source, bucket, key)
+    if is_widened := target.endswith("widened"):
+        replicate(bucket, arn)
+
+    copy.restore()
+    run_passes(copy)
+
+    assert copy.sql(BACKLOG) == ([] if is_widened else [("press/returns", "put")])
+
+
 def test_a_dormant_tag_rule_gets_nothing_that_waited_for_a_removed_rule(source, copy):
     public = f"arn:aws:s3:::{source.bucket('Enabled').bucket}"
     replicate(bucket := source.bucket("Enabled"), DESTINATION, public)
