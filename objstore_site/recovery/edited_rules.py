@@ -96,7 +96,7 @@ class EditedRules:
             for destination in older.configuration.destinations & restored.routes.keys():
                 link, former = restored.routes[destination].link, older.routes.get(destination)
                 is_unchanged = restored.selection(destination) == older.selection(destination)
-                if is_unchanged:
+                if is_unchanged and (former is None or former.link == link):
                     self._stage.run(_PAUSE_AGAIN, bucket, destination)
                 if former is None and is_unchanged:
                     # As when dormant rules become active, the link then sends what is pending.
