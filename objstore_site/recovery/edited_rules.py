@@ -38,6 +38,23 @@ UPDATE namespace_holding h
   FROM dormant_at_target o, jsonb_each(o.replication_paused)
  WHERE o.bucket_id = h.bucket_id AND h.bucket_id = %s AND key = %s
 """
+# A pause that has ended since the target must not cover a version that stays from after that time:
+# its rule may have been disabled then. Returns the names of the buckets that lose their pause.
+_END_PAUSES = """
+WITH doubtful AS (
+    SELECT l.bucket_id, array_agg(l.destination) AS destinations
+      FROM namespace_holding h JOIN later.namespace_holding t USING (bucket_id)
+      JOIN replication_link l USING (bucket_id)
+     WHERE h.replication_paused ? l.destination
+       AND (t.replication_paused ? l.destination) IS NOT TRUE
+       AND EXISTS (SELECT FROM kept_version k JOIN version v USING (id)
+                    WHERE k.is_new AND v.bucket_id = l.bucket_id AND v.replication IS NULL
+                      AND l.id IN (SELECT link_id FROM wanted_links(v, v.tags)))
+     GROUP BY 1)
+UPDATE namespace_holding h SET replication_paused = nullif(replication_paused - destinations, '{}')
+  FROM doubtful d JOIN bucket b ON b.id = d.bucket_id WHERE h.bucket_id = d.bucket_id
+RETURNING b.name
+"""
 _UNFINISHED = """
 SELECT DISTINCT b.name FROM later.replication_resync t JOIN bucket b ON b.id = t.bucket_id
   JOIN replication_link l ON l.bucket_id = b.id AND t.backfill ? l.destination
@@ -103,4 +120,5 @@ class EditedRules:
                     self._stage.run(_UNTRACK, link)
                 elif former is None or former.link != link:
                     names += self._stage.run(_UNSENT_RETURNS, bucket)
+        names += self._stage.run(_END_PAUSES)
         return {name for (name,) in names + self._stage.run(_UNFINISHED)}
