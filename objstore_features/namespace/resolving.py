@@ -113,10 +113,10 @@ def rename(name: str, new_name: str, actor: str) -> None:
         own.update(bucket_name=new_name)
         Tombstone.objects.filter(pk=bucket.id).delete()
         roles.set_role(bucket, roles.HOME)
-        if Holding.objects.filter(pk=bucket.id).update(
-            ticket=None, went_back=False, lacks="", leased="", home_settings=None
-        ):
+        holdings = Holding.objects.filter(pk=bucket.id)
+        if holdings.update(ticket=None, went_back=False, lacks="", leased=""):
             settings.resume(bucket)
+            holdings.update(home_settings=None)
         claims.claim(bucket)
         audit.record(actor, "bucket.rename", new_name, tenant_id=bucket.tenant_id, former=name)
 

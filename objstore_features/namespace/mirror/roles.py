@@ -72,13 +72,13 @@ def activate(entry: NamespaceEntry) -> None:
             return
         if holding.went_back or own.filter(state=Mirror.State.REMOVING).exists():
             return
-        Holding.objects.filter(pk=bucket.id).update(
-            epoch=entry.epoch, ticket=None, lacks="", leased="", home_settings=None
-        )
+        holdings = Holding.objects.filter(pk=bucket.id)
+        holdings.update(epoch=entry.epoch, ticket=None, lacks="", leased="")
         Bucket.objects.filter(pk=bucket.pk).update(region=entry.region)
         own.exclude(purpose=Mirror.Purpose.DROP).delete()
         set_role(bucket, HOME)
         settings.resume(bucket)
+        holdings.update(home_settings=None)
         # The tenant's usage in this cell now includes the bucket.
         statements.changed(
             "DELETE FROM quota_bound WHERE id IN (%s, %s)", bucket.tenant_id, bucket.id

@@ -7,6 +7,7 @@ lifecycle rules, stay dormant until the copy becomes the home.
 from __future__ import annotations
 
 from collections.abc import Iterator
+from datetime import UTC, datetime
 from typing import Any
 from uuid import UUID
 
@@ -246,5 +247,8 @@ def put_document(bucket: Bucket, kind: str, body: str) -> None:
 def _wake(bucket: Bucket, kind: str, body: str, holding: Holding) -> None:
     put_document(bucket, kind, body)
     if kind == ReplicationConfiguration.KIND:
+        # `leave_undecided` needs the time of the owner's last edit.
+        if edited := ((holding.home_settings or {}).get("changed") or {}).get(kind):
+            bucket.documents.filter(kind=kind).update(changed=datetime.fromtimestamp(edited, UTC))
         rules = ReplicationConfiguration.loads(body)
         handover.create_links(bucket, rules, holding.replication_links or {})

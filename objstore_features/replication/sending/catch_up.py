@@ -75,6 +75,9 @@ class CatchUp(Comparison):
     def _theirs(self, after: str) -> Iterator[Entry]:
         return self._remote.entries(after, with_amendments=True) if self._may_list else iter(())
 
+    def _find_undecided(self, ids: list[str]) -> set[str]:
+        return set()  # they wait for the owner
+
     def _versions(self, ours: list[Entry], theirs: list[Entry]) -> None:
         super()._versions(ours, theirs)
         there = {one.identity: one for one in theirs}

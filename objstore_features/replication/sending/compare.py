@@ -34,6 +34,10 @@ _EXPIRED = """
     SELECT id::text FROM version
      WHERE among(id, %s::uuid[]) AND headers = lifecycle_marker_headers()
 """
+_UNDECIDED = """
+    SELECT version_id::text FROM replication_selection
+     WHERE version_id = ANY (%s::uuid[]) AND link_id = undecided_id(%s)
+"""
 _QUEUE = """
     SELECT select_version(%(link)s, v.id), queue_transfer(%(link)s, %(action)s, v, %(ask)s)
       FROM version v WHERE same(id, %(version)s) AND NOT EXISTS (
@@ -48,8 +52,9 @@ class Comparison:
     A repair undoes the destination's deletes of versions that were written here. Only undelete also
     undoes those of versions that are replicas here, whose original may have been deleted.
 
-    A version is expected there if the rules selected it for the link, or with `everything` if they
-    match it now. Nothing is ever deleted: what only the destination has is reported as `extra`.
+    A version is expected there if the rules selected it for the link or may have done so, or with
+    `everything` if they match it now. What only the destination has is reported as `extra`.
+    Nothing is ever deleted.
     A version that the rules did not select is not queued if the `requester` may not replicate it.
     With `since`, no version that was written before that second is expected.
     """
@@ -75,6 +80,7 @@ class Comparison:
         self._queued: set[str] = set()
         self._expired: set[str] = set()
         self._too_old: set[str] = set()
+        self._undecided: set[str] = set()
 
     def steps(self, after: str) -> Iterator[str]:
         """Compare the keys after one; yields the last key of each step."""
@@ -101,9 +107,13 @@ class Comparison:
         self._queued = {str(one) for one in queued.values_list("version_id", flat=True)}
         markers = [entry.id for entry in entries if entry.is_marker]
         self._expired = {row[0] for row in statements.rows(_EXPIRED, markers)}
+        self._undecided = self._find_undecided(ids)
         if self._since is not None:
             older = Version.objects.filter(id__in=ids, last_modified__lt=self._since)
             self._too_old = {str(one) for one in older.values_list("id", flat=True)}
+
+    def _find_undecided(self, ids: list[str]) -> set[str]:
+        return {row[0] for row in statements.rows(_UNDECIDED, ids, self._link.id)}
 
     def _versions(self, ours: list[Entry], theirs: list[Entry]) -> None:
         there = {one.identity: one for one in theirs}
@@ -157,6 +167,8 @@ class Comparison:
         if entry.id in self._too_old:
             return False
         if entry.id in self._selected and (self._everything or entry.status != REPLICA):
+            return True
+        if entry.id in self._undecided:
             return True
         return self._everything and entry.id not in self._expired and self._matches(entry)
 

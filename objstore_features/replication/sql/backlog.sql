@@ -67,6 +67,7 @@ DECLARE
     is_inherited boolean;
     queued uuid[];
     upgraded uuid[];
+    undecided uuid[] := '{}';
     links uuid[];
     the_link uuid;
 BEGIN
@@ -81,12 +82,20 @@ BEGIN
         RETURN;
     END IF;
     queued := ARRAY(SELECT link_id FROM replication_transfer WHERE version_id = v.id AND action <> 'delete');
+    IF v.replication IN ('PENDING', 'FAILED') THEN
+        IF undecided_links(v) <> '{}' THEN
+            RETURN;
+        END IF;
+        undecided := leave_undecided(v, ARRAY(
+            SELECT id FROM replication_link
+            WHERE bucket_id = v.bucket_id AND NOT is_tracked AND history <> '' AND id <> ALL (queued)));
+    END IF;
     -- Only the links of release 0.2.0 select what does not wait. Otherwise a destination could get versions from
     -- before its rule. The first catch-up selects those that it has.
     links := ARRAY(
         SELECT link_id FROM (SELECT unnest(queued) UNION ALL
                              SELECT link_id FROM wanted_links(v, v.tags) WHERE NOT is_tracked) wanted (link_id)
-        WHERE v.replication IN ('PENDING', 'FAILED') OR link_id = ANY (upgraded));
+        WHERE (v.replication IN ('PENDING', 'FAILED') OR link_id = ANY (upgraded)) AND link_id <> ALL (undecided));
     IF v.replication IS NULL THEN
         -- A marker that the rule would have sent if a user had made it. Ids begin with their time.
         IF v.is_marker AND v.id > ANY (links)
@@ -214,6 +223,8 @@ $$;
 CREATE OR REPLACE FUNCTION replication_status(v version) RETURNS text LANGUAGE plpgsql AS $$
 DECLARE
     status text;
+    selections bigint;
+    links bigint;
 BEGIN
     IF v.replication = 'REPLICA' THEN
         RETURN v.replication;
@@ -221,12 +232,17 @@ BEGIN
     SELECT CASE WHEN max(attempts) >= 3 THEN 'FAILED' WHEN count(*) > 0 THEN 'PENDING' END INTO status
     FROM replication_transfer t WHERE version_id = v.id AND action <> 'delete' AND (action <> 'amend' OR EXISTS (
         SELECT FROM replication_selection s WHERE s.version_id = v.id AND s.link_id = t.link_id OFFSET 0));
-    IF status IS NULL AND (v.replication = 'COMPLETED' OR EXISTS (
-        SELECT FROM replication_selection s WHERE s.version_id = v.id
-           AND EXISTS (SELECT FROM replication_link l WHERE l.id = s.link_id OFFSET 0))) THEN
-        status := 'COMPLETED';
+    IF status IS NOT NULL OR v.replication = 'COMPLETED' THEN
+        RETURN coalesce(status, 'COMPLETED');
     END IF;
-    RETURN status;
+    SELECT count(*), count(*) FILTER (WHERE EXISTS (SELECT FROM replication_link l WHERE l.id = s.link_id OFFSET 0))
+    INTO selections, links FROM replication_selection s WHERE s.version_id = v.id;
+    IF selections > links THEN
+        IF undecided_links(v) <> '{}' THEN
+            RETURN 'FAILED';
+        END IF;
+    END IF;
+    RETURN CASE WHEN links > 0 THEN 'COMPLETED' END;
 END
 $$;
 
@@ -282,10 +298,12 @@ BEGIN
     PERFORM adopt_version(v);
     DELETE FROM replication_handover WHERE version_id = v.id;  -- if no link is left to take it
     DELETE FROM replication_selection s
-    WHERE s.version_id = v.id AND NOT EXISTS (SELECT FROM replication_link l WHERE l.id = s.link_id OFFSET 0);
+    WHERE s.version_id = v.id AND NOT EXISTS (SELECT FROM replication_link l WHERE l.id = s.link_id OFFSET 0)
+      AND s.link_id NOT IN (SELECT undecided_id(id) FROM unnest(undecided_links(v)) id);
     IF NOT FOUND THEN
         IF v.replication IN ('PENDING', 'FAILED')
-           AND NOT EXISTS (SELECT FROM replication_transfer WHERE version_id = v.id AND action <> 'delete') THEN
+           AND NOT EXISTS (SELECT FROM replication_transfer WHERE version_id = v.id AND action <> 'delete')
+           AND undecided_links(v) = '{}' THEN
             -- Its transfer is lost, as after a rebuild by an earlier release.
             PERFORM queue_transfer(link_id, 'put', v, true) FROM replication_selection WHERE version_id = v.id;
         END IF;

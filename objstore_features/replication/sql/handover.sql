@@ -146,6 +146,41 @@ BEGIN
 END
 $$;
 
+-- A selection with this in place of its link's id is undecided: only the owner's repair sends the version there.
+CREATE OR REPLACE FUNCTION undecided_id(the_link uuid) RETURNS uuid LANGUAGE sql IMMUTABLE AS $$
+    SELECT md5('undecided ' || the_link::text)::uuid
+$$;
+
+CREATE OR REPLACE FUNCTION undecided_links(v version) RETURNS uuid[] LANGUAGE plpgsql STABLE AS $$
+DECLARE
+    selected uuid[] := ARRAY(SELECT link_id FROM replication_selection WHERE version_id = v.id);
+BEGIN
+    RETURN ARRAY(SELECT id FROM replication_link
+                 WHERE bucket_id = v.bucket_id AND undecided_id(id) = ANY (selected) AND id <> ALL (selected));
+END
+$$;
+
+-- Of `links`, mark and return those that match a version without a handover now, but may not have when it was written.
+CREATE OR REPLACE FUNCTION leave_undecided(v version, links uuid[]) RETURNS uuid[] LANGUAGE plpgsql AS $$
+DECLARE
+    undecided uuid[] := ARRAY(
+        SELECT w.link_id FROM wanted_links(v, v.tags) w, bucket_document d
+        WHERE w.link_id = ANY (links) AND (w.rule ->> 'existing_objects')::boolean IS NOT TRUE
+          AND d.bucket_id = v.bucket_id AND d.kind = 'replication'
+          AND (v.last_modified < d.changed OR v.amended_at IS NOT NULL AND w.rule -> 'tags' <> '{}'));
+BEGIN
+    IF undecided <> '{}' THEN
+        PERFORM select_version(undecided_id(id), v.id) FROM unnest(undecided) id;
+        PERFORM namespace_notify('conflict', name, format(
+            '%1$s: Some versions from a cell with release 0.5.0 or earlier are not replicated, because the rules or their'
+            ' tags changed after they were written. `objstore replication verify %1$s` lists them. Add --repair if every'
+            ' destination that it lists may have them.', name))
+        FROM bucket WHERE id = v.bucket_id;
+    END IF;
+    RETURN undecided;
+END
+$$;
+
 -- For a version that both copies of a merge have: the former home may have sent it to a plain server too.
 CREATE OR REPLACE FUNCTION merge_copies(v version, sent jsonb) RETURNS void LANGUAGE plpgsql AS $$
 DECLARE
@@ -170,8 +205,10 @@ $$;
 
 -- For a version that a merge has just added to its home, whose rules have treated it as a new one.
 CREATE OR REPLACE FUNCTION merge_handover(v version, sent jsonb) RETURNS void LANGUAGE plpgsql AS $$
+DECLARE
+    undecided uuid[];
 BEGIN
-    -- That stands only if an earlier release handed the bucket over, so that its links got new ids.
+    -- That can stand only if an earlier release handed the bucket over, so that its links got new ids.
     IF jsonb_typeof(sent) = 'object' AND (
         NOT EXISTS (SELECT FROM namespace_holding WHERE bucket_id = v.bucket_id AND epoch > 0 AND replication_links IS NULL)
         OR EXISTS (SELECT FROM replication_link WHERE bucket_id = v.bucket_id AND sent ? id::text)
@@ -184,6 +221,10 @@ BEGIN
             PERFORM queue_transfer(l.id, 'repair', v, false)
             FROM replication_link l WHERE l.bucket_id = v.bucket_id AND sent -> l.id::text ? 'is_selected';
         END IF;
+    ELSIF v.replication <> 'REPLICA' THEN
+        undecided := leave_undecided(v, ARRAY(SELECT link_id FROM replication_selection WHERE version_id = v.id));
+        DELETE FROM replication_selection WHERE version_id = v.id AND link_id = ANY (undecided);
+        DELETE FROM replication_transfer WHERE version_id = v.id AND link_id = ANY (undecided) AND action <> 'delete';
     END IF;
     IF NOT has_dormant_replication(v.bucket_id) THEN
         DELETE FROM replication_handover WHERE version_id = v.id;  -- if no link is left to take it

@@ -17,7 +17,8 @@ ANALYZE usable_link, kept_version, edited_link, later.replication_selection, lat
 -- Those of the versions that stay, and those that edited rules have made among the older versions.
 CREATE TEMP TABLE taken_selection ON COMMIT DROP AS
 SELECT link_id, version_id FROM later.replication_selection
- WHERE version_id IN (SELECT id FROM kept_version WHERE is_new) AND link_id IN (TABLE usable_link)
+ WHERE version_id IN (SELECT id FROM kept_version WHERE is_new)
+   AND link_id IN (TABLE usable_link UNION ALL SELECT undecided_id(id) FROM usable_link)
 UNION
 SELECT link_id, version_id FROM later.replication_selection t JOIN version v ON v.id = t.version_id
  WHERE t.link_id IN (SELECT id FROM edited_link)

@@ -19,7 +19,14 @@ from tests.objstore_features.replication.test_replication_backlog import (
     put,
     retag,
 )
-from tests.support.in_process.new_cell import EARLIER, PLACES, change_home, close, reopen
+from tests.support.in_process.new_cell import (
+    EARLIER,
+    PLACES,
+    change_home,
+    close,
+    pass_a_minute,
+    reopen,
+)
 from tests.support.in_process.replicating import DELETES, link, run, versions
 from tests.support.repository import REPOSITORY
 
@@ -51,6 +58,7 @@ def held(bucket):
 @pytest.mark.parametrize("is_retagged", [False, True])
 def test_what_was_waiting_is_sent(api, s3, versioned, targets, is_retagged, place):
     link(api, versioned, (targets[0], {}))
+    pass_a_minute(versioned)
     put(s3, versioned)
     change_home(versioned, place)
     if is_retagged:
@@ -66,6 +74,7 @@ def test_what_was_waiting_is_sent(api, s3, versioned, targets, is_retagged, plac
 @also_earlier
 def test_a_retagged_version_reaches_no_other_tags_destination(api, s3, versioned, targets, place):
     link(api, versioned, (targets[0], TAGGED), (targets[1], {"tags": {"t": "2"}}))
+    pass_a_minute(versioned)
     for key in ("k", "unchanged"):
         put(s3, versioned, key, Tagging="t=1")
     retag(s3, versioned, "3")

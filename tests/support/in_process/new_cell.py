@@ -1,9 +1,12 @@
 """A change of a bucket's home cell, as its replication sees it, within one database."""
 
+from datetime import timedelta
+
 import orjson
 from django.db import transaction
+from django.db.models import F
 
-from buckets.models import Bucket
+from buckets.models import Bucket, BucketDocument
 from objstore_core.django_helpers import statements
 from objstore_features.namespace.mirror import items, settings
 from objstore_features.namespace.models import Holding
@@ -15,6 +18,13 @@ from tests.support.in_process.replicating import versions
 PLACES = ("copy", "former home")
 # Its home told the copy nothing about links, as up to release 0.5.0.
 EARLIER = "copy of an earlier release"
+
+
+def pass_a_minute(name):
+    """For the bucket's rules and versions, because a version's time has whole seconds."""
+    minute = timedelta(minutes=1)
+    BucketDocument.objects.filter(bucket__name=name).update(changed=F("changed") - minute)
+    versions(name).update(last_modified=F("last_modified") - minute)
 
 
 def change_home(name, place="copy"):
@@ -45,4 +55,6 @@ def close(name, place="copy"):
 
 @transaction.atomic
 def reopen(name):
-    settings.resume(Bucket.objects.get(name=name))
+    bucket = Bucket.objects.get(name=name)
+    settings.resume(bucket)
+    Holding.objects.filter(pk=bucket.id).update(home_settings=None)
