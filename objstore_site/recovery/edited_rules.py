@@ -46,7 +46,8 @@ WITH doubtful AS (
       FROM namespace_holding h JOIN later.namespace_holding t USING (bucket_id)
       JOIN replication_link l USING (bucket_id)
      WHERE h.replication_paused ? l.destination
-       AND (t.replication_paused ? l.destination) IS NOT TRUE
+       AND t.replication_paused -> l.destination
+           IS DISTINCT FROM h.replication_paused -> l.destination
        AND EXISTS (SELECT FROM kept_version k JOIN version v USING (id)
                     WHERE k.is_new AND v.bucket_id = l.bucket_id AND v.replication IS NULL
                       AND l.id IN (SELECT link_id FROM wanted_links(v, v.tags)))

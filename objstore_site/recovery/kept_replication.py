@@ -163,7 +163,8 @@ def after_merge(stage: Staged, before: Histories) -> list[str]:
 def _advice(bucket: str) -> str:
     return (
         "Check that it has rules and where they lead, and then run"
-        f" `objstore replication verify {bucket} --repair --all`."
+        f" `objstore replication verify {bucket} --repair --all`. That sends all that the rules"
+        " match now, even what was written before them or while they were disabled."
     )
 
 

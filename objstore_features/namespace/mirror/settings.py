@@ -247,7 +247,7 @@ def put_document(bucket: Bucket, kind: str, body: str) -> None:
 def _wake(bucket: Bucket, kind: str, body: str, holding: Holding) -> None:
     put_document(bucket, kind, body)
     if kind == ReplicationConfiguration.KIND:
-        # `leave_undecided` needs the time of the owner's last edit.
+        # `adopt_version` needs the time of the owner's last edit.
         if edited := ((holding.home_settings or {}).get("changed") or {}).get(kind):
             bucket.documents.filter(kind=kind).update(changed=datetime.fromtimestamp(edited, UTC))
         rules = ReplicationConfiguration.loads(body)

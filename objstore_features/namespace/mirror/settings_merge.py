@@ -11,7 +11,6 @@ import hashlib
 from typing import Any
 
 import orjson
-from django.db.models.functions import Now
 
 from buckets.configuration.mfa_delete import MfaDelete
 from buckets.configuration.replication import ReplicationConfiguration
@@ -78,9 +77,6 @@ def merge_settings(
 def _keep_own(bucket: Bucket, cell: str, name: str, own: Any, loser: Any) -> None:
     if body := conflict_rules.restricted_document(name, own, loser):
         settings.put_document(bucket, name, body)
-    elif name == ReplicationConfiguration.KIND:
-        # The versions that are merged next were written under other rules. See `leave_undecided`.
-        bucket.documents.filter(kind=name).update(changed=Now())
     denials = f" It also has the denials of {cell} now." if body else ""
     _report(bucket, f"The setting {name} differed in {cell}, and this cell's stays.{denials}")
 

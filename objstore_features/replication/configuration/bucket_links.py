@@ -47,7 +47,7 @@ async def verify_bucket(
 
     # The rules' principal may be able to read older objects that the caller may not.
     caller = found.caller
-    is_restricted = repair and everything and caller is not None and not caller.is_root
+    is_restricted = repair and caller is not None and not caller.is_root
     user_id = caller.user_id if caller and is_restricted else None
 
     def queue() -> list[Job]:

@@ -107,7 +107,7 @@ class Comparison:
         self._queued = {str(one) for one in queued.values_list("version_id", flat=True)}
         markers = [entry.id for entry in entries if entry.is_marker]
         self._expired = {row[0] for row in statements.rows(_EXPIRED, markers)}
-        self._undecided = self._find_undecided(ids)
+        self._undecided = self._find_undecided(ids) - self._selected
         if self._since is not None:
             older = Version.objects.filter(id__in=ids, last_modified__lt=self._since)
             self._too_old = {str(one) for one in older.values_list("id", flat=True)}
@@ -162,6 +162,9 @@ class Comparison:
             )
         if not is_same:
             self._absent("different" if other else "missing", entry)
+        for entry in expected if is_same else expected[1:]:
+            if entry.id in self._undecided:
+                self._found("missing", entry)
 
     def _is_expected(self, entry: Entry) -> bool:
         if entry.id in self._too_old:

@@ -86,9 +86,13 @@ BEGIN
         IF undecided_links(v) <> '{}' THEN
             RETURN;
         END IF;
-        undecided := leave_undecided(v, ARRAY(
-            SELECT id FROM replication_link
-            WHERE bucket_id = v.bucket_id AND NOT is_tracked AND history <> '' AND id <> ALL (queued)));
+        undecided := ARRAY(
+            SELECT w.link_id FROM wanted_links(v, v.tags) w, bucket_document d
+            WHERE NOT w.is_tracked AND w.link_id <> ALL (queued || upgraded)
+              AND (w.rule ->> 'existing_objects')::boolean IS NOT TRUE
+              AND d.bucket_id = v.bucket_id AND d.kind = 'replication'
+              AND (v.last_modified < d.changed OR v.amended_at IS NOT NULL AND w.rule -> 'tags' <> '{}'));
+        PERFORM leave_undecided(v, undecided);
     END IF;
     -- Only the links of release 0.2.0 select what does not wait. Otherwise a destination could get versions from
     -- before its rule. The first catch-up selects those that it has.

@@ -160,24 +160,15 @@ BEGIN
 END
 $$;
 
--- Of `links`, mark and return those that match a version without a handover now, but may not have when it was written.
-CREATE OR REPLACE FUNCTION leave_undecided(v version, links uuid[]) RETURNS uuid[] LANGUAGE plpgsql AS $$
-DECLARE
-    undecided uuid[] := ARRAY(
-        SELECT w.link_id FROM wanted_links(v, v.tags) w, bucket_document d
-        WHERE w.link_id = ANY (links) AND (w.rule ->> 'existing_objects')::boolean IS NOT TRUE
-          AND d.bucket_id = v.bucket_id AND d.kind = 'replication'
-          AND (v.last_modified < d.changed OR v.amended_at IS NOT NULL AND w.rule -> 'tags' <> '{}'));
+-- `links` match a version without a handover now, but may not have when it was written.
+CREATE OR REPLACE FUNCTION leave_undecided(v version, links uuid[]) RETURNS void LANGUAGE plpgsql AS $$
 BEGIN
-    IF undecided <> '{}' THEN
-        PERFORM select_version(undecided_id(id), v.id) FROM unnest(undecided) id;
-        PERFORM namespace_notify('conflict', name, format(
-            '%1$s: Some versions from a cell with release 0.5.0 or earlier are not replicated, because the rules or their'
-            ' tags changed after they were written. `objstore replication verify %1$s` lists them. Add --repair if every'
-            ' destination that it lists may have them.', name))
-        FROM bucket WHERE id = v.bucket_id;
-    END IF;
-    RETURN undecided;
+    PERFORM select_version(undecided_id(id), v.id) FROM unnest(links) id;
+    PERFORM namespace_notify('conflict', name, format(
+        '%1$s: Some versions are not replicated, because a cell with release 0.5.0 or earlier did not say where they'
+        ' were going. `objstore replication verify %1$s` lists them under each destination whose rule matches them.'
+        ' Add --repair to send them there.', name))
+    FROM bucket WHERE id = v.bucket_id AND links <> '{}';
 END
 $$;
 
@@ -208,10 +199,11 @@ CREATE OR REPLACE FUNCTION merge_handover(v version, sent jsonb) RETURNS void LA
 DECLARE
     undecided uuid[];
 BEGIN
-    -- That can stand only if an earlier release handed the bucket over, so that its links got new ids.
+    -- What was sent is of no use if an earlier release handed the bucket over, so that its links got new ids.
     IF jsonb_typeof(sent) = 'object' AND (
         NOT EXISTS (SELECT FROM namespace_holding WHERE bucket_id = v.bucket_id AND epoch > 0 AND replication_links IS NULL)
-        OR EXISTS (SELECT FROM replication_link WHERE bucket_id = v.bucket_id AND sent ? id::text)
+        OR EXISTS (SELECT FROM replication_link
+                   WHERE bucket_id = v.bucket_id AND sent ?| ARRAY[id::text, undecided_id(id)::text])
     ) THEN
         PERFORM put_handover(v.bucket_id, v.id, sent);
         PERFORM take_handover(v);
@@ -221,8 +213,11 @@ BEGIN
             PERFORM queue_transfer(l.id, 'repair', v, false)
             FROM replication_link l WHERE l.bucket_id = v.bucket_id AND sent -> l.id::text ? 'is_selected';
         END IF;
-    ELSIF v.replication <> 'REPLICA' THEN
-        undecided := leave_undecided(v, ARRAY(SELECT link_id FROM replication_selection WHERE version_id = v.id));
+    ELSIF v.replication = 'PENDING' THEN
+        -- Nothing shows what the other copy's rules were when it was written.
+        undecided := ARRAY(SELECT link_id FROM wanted_links(v, v.tags)
+                           WHERE (rule ->> 'existing_objects')::boolean IS NOT TRUE);
+        PERFORM leave_undecided(v, undecided);
         DELETE FROM replication_selection WHERE version_id = v.id AND link_id = ANY (undecided);
         DELETE FROM replication_transfer WHERE version_id = v.id AND link_id = ANY (undecided) AND action <> 'delete';
     END IF;

@@ -64,18 +64,19 @@ def verify(
 ) -> Job:
     """Queue a comparison of both sides. `everything` includes replicas and older objects.
 
-    Of those, a repair sends only what the user `user_id` may replicate, if one is given.
+    Of what the rules did not select, a repair sends only what the user `user_id` may replicate.
     `since` leaves out the versions that were written before that second.
     With `undelete`, a replica is sent even if the destination has deleted that version.
     """
     if undelete and not (repair and everything):
         raise InvalidArgument("Only a repair of all versions can undelete.", field="undelete")
     mode = "undelete" if undelete else "repair" if repair else "compare"
-    # A worker of an earlier release does not know this mode, and so repairs nothing.
+    # A worker of an earlier release does not know these modes, and so repairs nothing.
+    mode += f"+{user_id}" if user_id and not everything else ""
     mode += f"@{int(since.timestamp())}" if since else ""
     with transaction.atomic():
         subject = f"{link.id}:{mode}{':all' if everything else ''}"
-        subject += f":{user_id}" if user_id else ""
+        subject += f":{user_id}" if user_id and everything else ""
         enqueue(REPLICATION_VERIFY, subject)
         audit.record(
             actor,

@@ -14,7 +14,7 @@ from objstore_core.jobs.models import FeedCursor
 from objstore_features.replication.models import Link, PlainReplica, Selection, Transfer
 from objstore_features.replication.transfers import backlog, changes, links
 from tests.support.front import error
-from tests.support.in_process.new_cell import PLACES, change_home
+from tests.support.in_process.new_cell import EARLIER, PLACES, change_home, pass_a_minute
 from tests.support.in_process.replicating import (
     DELETES,
     apply_lifecycle,
@@ -405,3 +405,23 @@ def test_a_lost_version_holds_back_no_later_one_and_never_replaces_it(pair, monk
     Transfer.objects.update(last_error="", attempts=0, retry_at=None)  # as after a rebuild
     pair.run(3)
     assert pair.there()[-2:] == [b"lost", b"again"]
+
+
+def test_verify_lists_an_undecided_version_that_is_not_current(pair):
+    pair.link()
+    older = pair.put(b"older")
+    pair.link(prefix="odd/")
+    pass_a_minute(pair.bucket)
+    pair.put(b"newer")
+    change_home(pair.bucket, EARLIER)
+    pair.run()
+
+    links.verify(Link.objects.get(), actor="test")
+    pair.run()
+
+    assert pair.there() == [b"newer"]
+    assert [one["version"] for one in Link.objects.get().report["findings"]] == [older]
+    links.verify(Link.objects.get(), actor="test", repair=True)
+    pair.run(2)
+    assert pair.there()[-2:] == [b"older", b"newer"]
+    assert pair.statuses() == ["COMPLETED"] * 2

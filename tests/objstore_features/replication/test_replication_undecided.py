@@ -3,10 +3,8 @@
 import orjson
 import pytest
 
-from buckets.models import Bucket
 from objstore_core.django_helpers import statements
-from objstore_features.namespace.mirror import settings, settings_merge
-from objstore_features.namespace.models import Notice
+from objstore_features.namespace.models import Holding, Notice
 from objstore_features.replication.models import Link, Selection
 from objstore_features.replication.transfers import backlog, links
 from tests.objstore_features.replication.test_replication_backlog import (
@@ -16,6 +14,7 @@ from tests.objstore_features.replication.test_replication_backlog import (
     retag,
 )
 from tests.objstore_features.replication.test_replication_new_cell import id_of, repair
+from tests.support.in_process.aws import allow
 from tests.support.in_process.new_cell import EARLIER, PLACES, change_home, pass_a_minute
 from tests.support.in_process.replicating import link, run, versions
 
@@ -51,10 +50,9 @@ def told(bucket):
     return [one.text for one in Notice.objects.filter(subject=bucket)]
 
 
-def merge(bucket):
-    statements.rows(
-        "SELECT merge_handover(v, NULL) FROM version v WHERE bucket_id = %s", id_of(bucket)
-    )
+def merge(bucket, sent):
+    merging = "SELECT merge_handover(v, %s::jsonb) FROM version v WHERE bucket_id = %s"
+    statements.rows(merging, orjson.dumps(sent).decode(), id_of(bucket))
 
 
 def test_a_version_from_before_an_edit_waits_for_the_owner(undecided, targets):
@@ -76,6 +74,17 @@ def test_verify_lists_it_and_a_repair_sends_it_to_that_destination_only(undecide
     repair(undecided)
 
     assert (arrived(targets), status(undecided)) == ([["newer", "older"]] * 2, "COMPLETED")
+
+
+@pytest.mark.parametrize("may_read", [False, True])
+def test_a_user_repairs_it_only_with_the_right_to_read_it(api, undecided, targets, may_read):
+    denied = {"Effect": "Deny", "Action": "s3:GetObject", "Resource": "*"}
+    user = api.new_user(allow("s3:*"), *([] if may_read else [denied]))
+
+    user.post(f"buckets/{undecided}/replication/verify", {"repair": True}, expect=202)
+    run(undecided)
+
+    assert arrived(targets) == [["newer", "older"] if may_read else ["newer"]] * 2
 
 
 @pytest.mark.parametrize("place", PLACES)
@@ -137,24 +146,31 @@ def test_a_rule_for_existing_objects_needs_no_decision(api, s3, versioned, targe
     assert (arrived(targets), told(versioned)) == ([["older"], []], [])
 
 
-@pytest.mark.parametrize("edited", [None, "here", "there"])
-def test_a_merged_version_is_sent_only_under_its_own_rules(api, s3, versioned, targets, edited):
-    link(api, versioned, (targets[0], {}))
-    pass_a_minute(versioned)
+@pytest.mark.parametrize("existing_objects", [False, True])
+def test_a_merged_version_is_not_sent_by_guess(api, s3, versioned, targets, existing_objects):
+    link(api, versioned, (targets[0], {"existing_objects": existing_objects}))
     change_home(versioned, EARLIER)
     run(versioned)
     put(s3, versioned, "older")  # the trigger treats a merged version in the same way
-    if edited == "here":
-        link(api, versioned, (targets[0], {"prefix": "o"}))
-    elif edited == "there":
-        theirs = orjson.loads(orjson.dumps(settings.export(Bucket.objects.get(name=versioned))))
-        sent = settings_merge.digests(theirs)
-        del theirs["dormant"]["replication"]
-        settings_merge.merge_settings(cell="west", theirs=theirs, sent=sent, received=None)
 
-    merge(versioned)
+    merge(versioned, None)
     run(versioned)
 
-    expected = ([], "FAILED", 1) if edited else (["older"], "COMPLETED", 0)
-    notices = sum("replication verify" in text for text in told(versioned))
-    assert (column(targets[0], "key"), status(versioned), notices) == expected
+    waits = not existing_objects
+    assert column(targets[0], "key") == ["older"] * existing_objects
+    assert (status(versioned), len(told(versioned))) == ("FAILED" if waits else "COMPLETED", waits)
+
+
+def test_a_merge_keeps_what_the_other_copy_left_undecided(api, s3, versioned, targets):
+    link(api, versioned, *((one, {}) for one in targets))
+    change_home(versioned, EARLIER)
+    Holding.objects.filter(pk=id_of(versioned)).update(epoch=1)
+    run(versioned)
+    put(s3, versioned, "older")
+    first = Link.objects.get(destination__endswith=targets[0])
+    mark = statements.one("SELECT undecided_id(%s)::text", first.id)
+
+    merge(versioned, {mark: {"is_selected": True}})
+    repair(versioned)
+
+    assert arrived(targets) == [["older"], []]

@@ -1,4 +1,7 @@
-"""Compares a link's sides. The subject is `LINK:MODE[@SINCE][:all[:USER]]`; see `links.verify`."""
+"""Compares a link's sides.
+
+The subject is `LINK:MODE[+USER][@SINCE]` or `LINK:MODE[@SINCE]:all[:USER]`; see `links.verify`.
+"""
 
 from __future__ import annotations
 
@@ -27,6 +30,8 @@ from workers.runtime.registry import handles
 def replication_verify(subject: str, cursor: Any, context: Context) -> Iterator[Step]:
     link_id, mode, *everything = subject.split(":")
     mode, _, second = mode.partition("@")
+    mode, _, user_id = mode.partition("+")
+    user_id = everything[1] if everything[1:] else user_id
     since = datetime.fromtimestamp(int(second), UTC) if second else None
     link = Link.objects.filter(id=link_id).first()
     rules = backlog.rules_of(link.bucket_id) if link else None
@@ -40,7 +45,7 @@ def replication_verify(subject: str, cursor: Any, context: Context) -> Iterator[
     after, so_far = cursor or ("", {})
     report = Report(**so_far)
     principal = Principal.of_link(link)
-    requester = Principal(Delegation(user_id=everything[1])) if everything[1:] else None
+    requester = Principal(Delegation(user_id=user_id)) if user_id else None
     try:
         with admission.admitted(link.remote_id, subject), sender.connect(link, principal) as target:
             comparison = Comparison(

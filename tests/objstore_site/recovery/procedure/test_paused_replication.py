@@ -184,7 +184,6 @@ def test_a_locked_version_stays_undecided(source, copy):
     bucket, _ = narrow_rule(source, False)
     copy.fork()
     put(source, bucket, "press/locked", is_held=True)
-    statements.changed("UPDATE bucket_document SET changed = now()")
     statements.rows("SELECT merge_handover(v, NULL) FROM version v")
 
     copy.restore()
