@@ -11,9 +11,12 @@ from objects.access.parameters import NO_PARAMETERS
 from objects.access.requester import Requester
 from objects.engine.bucket_changes import actor_of
 from objects.store import Store
+from objstore_core.base.version import REPLICATION_HANDOVER
 from objstore_core.jobs.models import Job
+from objstore_features.replication.configuration import handover
 from objstore_features.replication.models import Link
 from objstore_features.replication.transfers.links import all_links, verify
+from storage_nodes.cluster import upgrades
 
 
 async def of_bucket(store: Store, who: Requester, bucket_name: str) -> QuerySet[Link]:
@@ -48,9 +51,14 @@ async def verify_bucket(
     # The rules' principal may be able to read older objects that the caller may not.
     caller = found.caller
     is_restricted = repair and caller is not None and not caller.is_root
-    user_id = caller.user_id if caller and is_restricted else None
 
     def queue() -> list[Job]:
+        user_id = caller.user_id if caller and is_restricted else None
+        if user_id and not everything:
+            if handover.may_have_undecided(bucket.id):
+                upgrades.require_on_all_hosts(REPLICATION_HANDOVER, "would not run this repair")
+            else:
+                user_id = None
         return [
             verify(
                 link,

@@ -117,6 +117,11 @@ def end_pause(
     statements.changed(_END_PAUSE, sorted(kept), bucket_id)
 
 
+def may_have_undecided(bucket_id: UUID) -> bool:
+    """Only a bucket that another cell has had can have undecided selections."""
+    return bool(statements.rows("SELECT FROM namespace_holding WHERE bucket_id = %s", bucket_id))
+
+
 def settle_without_rules(bucket: Bucket) -> None:
     """At a new home: the former one may have lost its rules before it cleared every status."""
     held = Handover.objects.filter(bucket_id=bucket.id)

@@ -87,7 +87,7 @@ BEGIN
             RETURN;
         END IF;
         undecided := ARRAY(
-            SELECT w.link_id FROM wanted_links(v, v.tags) w, bucket_document d
+            SELECT w.link_id FROM wanted_links(v, v.tags) w, bucket_document d JOIN namespace_holding USING (bucket_id)
             WHERE NOT w.is_tracked AND w.link_id <> ALL (queued || upgraded)
               AND (w.rule ->> 'existing_objects')::boolean IS NOT TRUE
               AND d.bucket_id = v.bucket_id AND d.kind = 'replication'

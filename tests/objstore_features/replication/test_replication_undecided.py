@@ -1,12 +1,17 @@
 """Release 0.5.0 does not tell the next home where a version was going. No guess may expose it."""
 
+from unittest.mock import Mock
+
 import orjson
 import pytest
 
+from objstore_core.base.errors import OperationAborted
 from objstore_core.django_helpers import statements
+from objstore_core.jobs.models import Job
 from objstore_features.namespace.models import Holding, Notice
 from objstore_features.replication.models import Link, Selection
 from objstore_features.replication.transfers import backlog, links
+from storage_nodes.cluster import upgrades
 from tests.objstore_features.replication.test_replication_backlog import (
     TAGGED,
     column,
@@ -85,6 +90,21 @@ def test_a_user_repairs_it_only_with_the_right_to_read_it(api, undecided, target
     run(undecided)
 
     assert arrived(targets) == [["newer", "older"] if may_read else ["newer"]] * 2
+
+
+def test_no_worker_of_an_earlier_release_gets_a_repair_that_it_would_skip(
+    api, undecided, monkeypatch
+):
+    monkeypatch.setattr(upgrades, "require_on_all_hosts", Mock(side_effect=OperationAborted("old")))
+    user, path = api.new_user(allow("s3:*")), f"buckets/{undecided}/replication/verify"
+    jobs = Job.objects.filter(family="replication_verify", key__contains=Link.objects.first().id)
+
+    user.post(path, {"repair": True}, expect=409)
+    assert not jobs.exists()
+
+    Holding.objects.filter(pk=id_of(undecided)).delete()
+    user.post(path, {"repair": True}, expect=202)
+    assert jobs.get().key.endswith(":repair")
 
 
 @pytest.mark.parametrize("place", PLACES)

@@ -155,7 +155,7 @@ def test_nothing_stays_pending_for_dormant_rules_that_were_deleted(source, copy)
     assert copy.column(STATUSES) == [None]
 
 
-@pytest.mark.parametrize("target", ["dormant", "awake"])
+@pytest.mark.parametrize("target", ["dormant", "awake", "awake, and paused again later"])
 def test_a_locked_version_from_while_the_rule_was_disabled_is_not_sent(source, copy, target):
     bucket, arn = narrow_rule(source, False)
     bucket_id = control.get(bucket.bucket).id
@@ -164,13 +164,15 @@ def test_a_locked_version_from_while_the_rule_was_disabled_is_not_sent(source, c
     if target == "dormant":
         copy.fork()
     wake(bucket)
-    if target == "awake":
+    if target != "dormant":
         copy.fork()
     list(replication_resync(str(bucket_id), None, None))
     enabled = backlog.rules_of(bucket_id).dumps()
     set_rules(bucket, {"destination": arn, "enabled": False})
     put(source, bucket, "press/locked", is_held=True)
     control.put_document(bucket_id, "replication", enabled)
+    if target.endswith("later"):
+        Holding.objects.update(replication_paused={arn: 2**32})
 
     said = " ".join(copy.restore().kept)
     run_passes(copy)
