@@ -200,7 +200,9 @@ BEGIN
     result := commit_replica(
         body || CASE WHEN sent.replication = 'FAILED' THEN '{"replication": "PENDING"}' ELSE '{}' END::jsonb,
         versioning, moment);
-    IF result.outcome = 'done' AND sent.replication IS NOT NULL THEN
+    IF result.outcome = 'done' AND (
+        sent.replication IS NOT NULL OR EXISTS (SELECT FROM replication_link WHERE bucket_id = sent.bucket_id)
+    ) THEN
         PERFORM merge_handover(v, body -> 'destinations') FROM version v WHERE same(id, sent.id);
     END IF;
     -- Nor did this cell's jobs know of the version that has just arrived.

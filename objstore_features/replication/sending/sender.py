@@ -228,10 +228,12 @@ class Sender:
         results = [self._results.popleft() for _ in range(len(self._results))]
         if not results:
             return 0
-        link, done = self._link, [one.transfer for one in results if one.is_done]
-        ids = {one.transfer.version_id for one in results if one.transfer.action != "delete"}
+        link = self._link
         with transaction.atomic():
             backlog.lock_keys((), link.bucket_id, {one.transfer.key for one in results})
+            results = _still_queued(results)
+            done = [one.transfer for one in results if one.is_done]
+            ids = {one.transfer.version_id for one in results if one.transfer.action != "delete"}
             if not link.is_tracked:
                 statements.rows(_ADOPT, list(ids))
             ids.update(self._target.follow_up(done))
@@ -250,6 +252,13 @@ def _refuse_if_overtaken(change: Change) -> None:
     was_lost = change.transfer.last_error.startswith(DataLost.code)
     if was_lost and change.version is not None and not change.version.is_latest:
         raise DataLost
+
+
+def _still_queued(results: list[_Result]) -> list[_Result]:
+    """A home that has closed meanwhile has handed its transfers over. Their statuses must stay."""
+    rows = Transfer.objects.filter(id__in=[one.transfer.id for one in results])
+    queued = set(rows.values_list("id", flat=True))
+    return [one for one in results if one.transfer.id in queued]
 
 
 def _postpone(result: _Result) -> str:

@@ -165,8 +165,8 @@ CREATE OR REPLACE FUNCTION leave_undecided(v version, links uuid[]) RETURNS void
 BEGIN
     PERFORM select_version(undecided_id(id), v.id) FROM unnest(links) id;
     PERFORM namespace_notify('conflict', name, format(
-        '%1$s: Some versions are not replicated, because a cell with release 0.5.0 or earlier did not say where they'
-        ' were going. `objstore replication verify %1$s` lists them under each destination whose rule matches them.'
+        '%1$s: Some versions are not replicated, because their former home cell did not say where they were going.'
+        ' `objstore replication verify %1$s` lists them under each destination whose rule matches them.'
         ' Add --repair to send them there.', name))
     FROM bucket WHERE id = v.bucket_id AND links <> '{}';
 END
@@ -198,10 +198,12 @@ $$;
 CREATE OR REPLACE FUNCTION merge_handover(v version, sent jsonb) RETURNS void LANGUAGE plpgsql AS $$
 DECLARE
     undecided uuid[];
+    -- An earlier release handed the bucket over, so what was sent may name links that have other ids now.
+    has_new_ids boolean := EXISTS (
+        SELECT FROM namespace_holding WHERE bucket_id = v.bucket_id AND epoch > 0 AND replication_links IS NULL);
 BEGIN
-    -- What was sent is of no use if an earlier release handed the bucket over, so that its links got new ids.
     IF jsonb_typeof(sent) = 'object' AND (
-        NOT EXISTS (SELECT FROM namespace_holding WHERE bucket_id = v.bucket_id AND epoch > 0 AND replication_links IS NULL)
+        NOT has_new_ids
         OR EXISTS (SELECT FROM replication_link
                    WHERE bucket_id = v.bucket_id AND sent ?| ARRAY[id::text, undecided_id(id)::text])
     ) THEN
@@ -220,6 +222,13 @@ BEGIN
         PERFORM leave_undecided(v, undecided);
         DELETE FROM replication_selection WHERE version_id = v.id AND link_id = ANY (undecided);
         DELETE FROM replication_transfer WHERE version_id = v.id AND link_id = ANY (undecided) AND action <> 'delete';
+    ELSIF v.replication IS NULL THEN
+        -- The other copy's rules may have been dormant, and release 0.5.0 can lose a status when it closes a home.
+        PERFORM resync_version(v.id, ARRAY(SELECT id FROM replication_link WHERE bucket_id = v.bucket_id));
+        PERFORM leave_undecided(v, ARRAY(
+            SELECT w.link_id FROM wanted_links(v, v.tags) w, bucket_document d
+            WHERE (w.rule ->> 'existing_objects')::boolean IS NOT TRUE AND d.bucket_id = v.bucket_id
+              AND d.kind = 'replication' AND (has_new_ids OR v.last_modified >= date_trunc('second', d.changed))));
     END IF;
     IF NOT has_dormant_replication(v.bucket_id) THEN
         DELETE FROM replication_handover WHERE version_id = v.id;  -- if no link is left to take it

@@ -1,6 +1,6 @@
 """After a move or a failover, each version still goes to its own destinations, and to no others."""
 
-from unittest.mock import Mock
+from unittest.mock import AsyncMock, Mock
 
 import orjson
 import pytest
@@ -11,7 +11,10 @@ from objstore_core.django_helpers import statements
 from objstore_features.namespace.directory import claims
 from objstore_features.namespace.mirror import settings
 from objstore_features.namespace.models import Holding
+from objstore_features.replication.errors import Refused
 from objstore_features.replication.models import Handover, Link, Selection, Transfer
+from objstore_features.replication.sending.sender import Sender
+from objstore_features.replication.targets.local import LocalTarget
 from objstore_features.replication.transfers import backlog, links
 from tests.objstore_features.replication.test_replication_backlog import (
     TAGGED,
@@ -311,6 +314,31 @@ def test_a_local_replica_shows_where_an_earlier_release_sent_a_version(api, s3, 
 
     selected = Selection.objects.filter(link__bucket__name=versioned)
     assert [one.link.target_bucket for one in selected] == [targets[0]]
+
+
+@pytest.mark.parametrize("is_reopened", [False, True])
+def test_a_request_that_fails_after_its_home_closed_changes_no_status(
+    api, s3, versioned, targets, monkeypatch, is_reopened
+):
+    link(api, versioned, (targets[0], {}))
+    put(s3, versioned)
+    record = Sender._record
+
+    def close_first(self):
+        if self._results and not held(versioned).exists():
+            (change_home if is_reopened else close)(versioned, "former home")
+        return record(self)
+
+    with monkeypatch.context() as patch:
+        patch.setattr(LocalTarget, "apply", AsyncMock(side_effect=Refused("no")))
+        patch.setattr(Sender, "_record", close_first)
+        run(versioned)
+
+    assert (column(versioned, "replication"), held(versioned).count()) == (["PENDING"], 1)
+    if not is_reopened:
+        reopen(versioned)
+    run(versioned)
+    assert column(targets[0], "key") == ["k"]
 
 
 def test_a_version_that_is_deleted_leaves_no_handover(api, s3, versioned, targets):

@@ -4,12 +4,13 @@ from unittest.mock import Mock
 
 import orjson
 import pytest
+from django.db.models.functions import Now
 
 from objstore_core.base.errors import OperationAborted
 from objstore_core.django_helpers import statements
 from objstore_core.jobs.models import Job
 from objstore_features.namespace.models import Holding, Notice
-from objstore_features.replication.models import Link, Selection
+from objstore_features.replication.models import Link, Resync, Selection
 from objstore_features.replication.transfers import backlog, links
 from storage_nodes.cluster import upgrades
 from tests.objstore_features.replication.test_replication_backlog import (
@@ -194,3 +195,28 @@ def test_a_merge_keeps_what_the_other_copy_left_undecided(api, s3, versioned, ta
     repair(versioned)
 
     assert arrived(targets) == [["older"], []]
+
+
+@pytest.mark.parametrize("rule", ["older", "newer", "newer, for existing objects"])
+@pytest.mark.parametrize("place", ["copy", EARLIER])
+def test_a_merged_version_without_a_status_is_not_forgotten(
+    api, s3, versioned, targets, rule, place
+):
+    put(s3, versioned, "older")
+    pass_a_minute(versioned)
+    link(api, versioned, (targets[0], {"existing_objects": "existing" in rule}))
+    change_home(versioned, place)
+    Holding.objects.filter(pk=id_of(versioned)).update(epoch=1)
+    Job.objects.filter(family="replication_resync").delete()  # as if the pass had ended earlier
+    Resync.objects.all().delete()
+    Link.objects.update(is_tracked=True)
+    if rule == "older":
+        versions(versioned).update(last_modified=Now())
+
+    merge(versioned, None)
+    run(versioned)
+
+    is_doubtful = rule == "older" or place == EARLIER
+    expected = "COMPLETED" if "existing" in rule else "FAILED" if is_doubtful else None
+    assert (status(versioned), len(told(versioned))) == (expected, expected == "FAILED")
+    assert column(targets[0], "key") == ["older"] * (expected == "COMPLETED")
