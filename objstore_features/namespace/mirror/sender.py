@@ -259,6 +259,7 @@ class Sender:
             handover.add_destinations(versions.values())
             absent = [i for i in batch if str(i.item_id) not in versions | uploads]
             if self.merges:
+                handover.mark_missed(bucket_id, versions.values())
                 # This cell's jobs did not know what was written at the home, which decides again.
                 by_job = tombstones.find(bucket_id, [(str(i.item_id), i.key) for i in absent])
                 absent = [i for i in absent if not by_job.get(str(i.item_id))]

@@ -26,6 +26,11 @@ Copies = dict[str, list[str]]
 _DESTINATIONS = """
 SELECT id::text, version_destinations(v)::text FROM version v WHERE among(id, %s::uuid[])
 """
+_MISSED = """
+SELECT id::text FROM version WHERE among(id, %s::uuid[]) AND last_modified >= (
+    SELECT to_timestamp(min(value::bigint))
+      FROM namespace_holding h, jsonb_each_text(h.replication_paused) WHERE h.bucket_id = %s)
+"""
 _DELETES = """
 SELECT jsonb_build_array(l.destination, t.key, t.version_id, t.is_marker, (
            SELECT coalesce(former_ids, '[]') || to_jsonb(remote_id) FROM replication_plain_replica
@@ -61,6 +66,13 @@ def add_destinations(rows: Iterable[dict[str, Any]]) -> None:
     for id_, text in statements.rows(_DESTINATIONS, list(replicated)) if replicated else ():
         if text is not None:
             replicated[id_][DESTINATIONS] = orjson.loads(text)
+
+
+def mark_missed(bucket_id: UUID, rows: Iterable[dict[str, Any]]) -> None:
+    """For a merge: give an empty state to the versions that dormant rules have missed."""
+    unselected = {row["id"]: row for row in rows if not row["replication"]}
+    for (id_,) in statements.rows(_MISSED, list(unselected), bucket_id) if unselected else ():
+        unselected[id_][DESTINATIONS] = {}
 
 
 def link_ids(bucket_id: UUID) -> dict[str, str]:

@@ -198,11 +198,23 @@ $$;
 CREATE OR REPLACE FUNCTION merge_handover(v version, sent jsonb) RETURNS void LANGUAGE plpgsql AS $$
 DECLARE
     undecided uuid[];
+    is_doubtful boolean;
     -- An earlier release handed the bucket over, so what was sent may name links that have other ids now.
     has_new_ids boolean := EXISTS (
         SELECT FROM namespace_holding WHERE bucket_id = v.bucket_id AND epoch > 0 AND replication_links IS NULL);
 BEGIN
-    IF jsonb_typeof(sent) = 'object' AND (
+    IF v.replication IS NULL THEN
+        -- The other copy's rules were dormant, or it ran release 0.5.0, which can lose a status when it closes a home.
+        is_doubtful := has_new_ids OR sent IS NOT DISTINCT FROM '{}';
+        -- It has missed the backfill of any newer rule.
+        PERFORM resync_version(v.id, ARRAY(
+            SELECT l.id FROM replication_link l JOIN bucket_document d USING (bucket_id)
+            WHERE bucket_id = v.bucket_id AND d.kind = 'replication' AND (is_doubtful OR v.last_modified < d.changed)));
+        UPDATE replication_transfer SET action = 'repair'
+        WHERE version_id = v.id AND action = 'put' AND has_tombstone(v.bucket_id, v.key, coalesce(v.source_id, v.id));
+        PERFORM leave_undecided(v, ARRAY(SELECT link_id FROM wanted_links(v, v.tags)
+                                         WHERE is_doubtful AND (rule ->> 'existing_objects')::boolean IS NOT TRUE));
+    ELSIF jsonb_typeof(sent) = 'object' AND (
         NOT has_new_ids
         OR EXISTS (SELECT FROM replication_link
                    WHERE bucket_id = v.bucket_id AND sent ?| ARRAY[id::text, undecided_id(id)::text])
@@ -222,13 +234,6 @@ BEGIN
         PERFORM leave_undecided(v, undecided);
         DELETE FROM replication_selection WHERE version_id = v.id AND link_id = ANY (undecided);
         DELETE FROM replication_transfer WHERE version_id = v.id AND link_id = ANY (undecided) AND action <> 'delete';
-    ELSIF v.replication IS NULL THEN
-        -- The other copy's rules may have been dormant, and release 0.5.0 can lose a status when it closes a home.
-        PERFORM resync_version(v.id, ARRAY(SELECT id FROM replication_link WHERE bucket_id = v.bucket_id));
-        PERFORM leave_undecided(v, ARRAY(
-            SELECT w.link_id FROM wanted_links(v, v.tags) w, bucket_document d
-            WHERE (w.rule ->> 'existing_objects')::boolean IS NOT TRUE AND d.bucket_id = v.bucket_id
-              AND d.kind = 'replication' AND (has_new_ids OR v.last_modified >= date_trunc('second', d.changed))));
     END IF;
     IF NOT has_dormant_replication(v.bucket_id) THEN
         DELETE FROM replication_handover WHERE version_id = v.id;  -- if no link is left to take it

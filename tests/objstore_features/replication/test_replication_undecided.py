@@ -1,15 +1,18 @@
 """Release 0.5.0 does not tell the next home where a version was going. No guess may expose it."""
 
+from datetime import timedelta
 from unittest.mock import Mock
 
 import orjson
 import pytest
-from django.db.models.functions import Now
+from django.db.models import F
 
 from objstore_core.base.errors import OperationAborted
 from objstore_core.django_helpers import statements
 from objstore_core.jobs.models import Job
+from objstore_features.namespace.mirror import items
 from objstore_features.namespace.models import Holding, Notice
+from objstore_features.replication.configuration import handover
 from objstore_features.replication.models import Link, Resync, Selection
 from objstore_features.replication.transfers import backlog, links
 from storage_nodes.cluster import upgrades
@@ -197,26 +200,44 @@ def test_a_merge_keeps_what_the_other_copy_left_undecided(api, s3, versioned, ta
     assert arrived(targets) == [["older"], []]
 
 
-@pytest.mark.parametrize("rule", ["older", "newer", "newer, for existing objects"])
-@pytest.mark.parametrize("place", ["copy", EARLIER])
-def test_a_merged_version_without_a_status_is_not_forgotten(
-    api, s3, versioned, targets, rule, place
-):
-    put(s3, versioned, "older")
-    pass_a_minute(versioned)
-    link(api, versioned, (targets[0], {"existing_objects": "existing" in rule}))
-    change_home(versioned, place)
-    Holding.objects.filter(pk=id_of(versioned)).update(epoch=1)
-    Job.objects.filter(family="replication_resync").delete()  # as if the pass had ended earlier
+def merge_unselected(bucket, place, *, is_older, paused_since=None):
+    """As if the version "older" arrived by a merge once the new home's first pass had ended."""
+    change_home(bucket, place)
+    Job.objects.filter(family="replication_resync").delete()
     Resync.objects.all().delete()
     Link.objects.update(is_tracked=True)
-    if rule == "older":
-        versions(versioned).update(last_modified=Now())
+    if not is_older:
+        versions(bucket).update(last_modified=F("last_modified") + timedelta(minutes=1))
+    holdings = Holding.objects.filter(pk=id_of(bucket))
+    if paused_since is not None:
+        holdings.update(replication_paused={"arn": paused_since})
+    [row] = items.versions(id_of(bucket), [versions(bucket).get().id]).values()
+    handover.mark_missed(id_of(bucket), [row])
+    holdings.update(epoch=1, replication_paused=None)
+    merge(bucket, row.get("destinations"))
+    run(bucket)
 
-    merge(versioned, None)
-    run(versioned)
 
-    is_doubtful = rule == "older" or place == EARLIER
-    expected = "COMPLETED" if "existing" in rule else "FAILED" if is_doubtful else None
+@pytest.mark.parametrize(
+    ("place", "paused_since", "existing_objects", "is_older", "expected"),
+    [
+        ("copy", None, False, True, None),
+        ("copy", None, False, False, None),
+        ("copy", None, True, False, None),
+        ("copy", None, True, True, "COMPLETED"),
+        ("copy", 1, False, True, "FAILED"),
+        ("copy", 1, True, False, "COMPLETED"),
+        ("copy", 2**32, False, True, None),
+        (EARLIER, None, False, False, "FAILED"),
+    ],
+)
+def test_a_merged_version_without_a_status(
+    api, s3, versioned, targets, place, paused_since, existing_objects, is_older, expected
+):
+    put(s3, versioned, "older")
+    link(api, versioned, (targets[0], {"existing_objects": existing_objects}))
+
+    merge_unselected(versioned, place, is_older=is_older, paused_since=paused_since)
+
     assert (status(versioned), len(told(versioned))) == (expected, expected == "FAILED")
     assert column(targets[0], "key") == ["older"] * (expected == "COMPLETED")
