@@ -54,14 +54,21 @@ def test_no_other_rule_gets_it(home, has_rule):
 
 
 @pytest.mark.parametrize("state", [WAITING, None], ids=["earlier handover", "earlier sender"])
-@pytest.mark.parametrize(
-    ("prefix", "outcome"), [("", ("PENDING", ["put"])), ("other/", (None, []))]
-)
-def test_the_rules_decide_if_an_earlier_release_took_part(home, state, prefix, outcome):
+@pytest.mark.parametrize(("prefix", "outcome"), [("", ("FAILED", [])), ("other/", (None, []))])
+def test_the_owner_decides_if_an_earlier_release_took_part(home, state, prefix, outcome):
     Holding.objects.update(replication_links=None)
     add_link(home, prefix=prefix)
 
     assert merge(home, new_id(), state) == outcome
+
+
+@pytest.mark.parametrize(("sent", "status"), [({"destinations": {}}, "FAILED"), ({}, None)])
+def test_the_owner_decides_about_one_that_dormant_rules_missed(home, sent, status):
+    add_link(home)
+
+    home.receive_put(id=str(id_ := new_id()), ordinal=1, replication=None, **sent)
+
+    assert (Version.objects.get(id=id_).replication, Transfer.objects.count()) == (status, 0)
 
 
 def test_a_version_that_comes_back_is_restored_at_its_destination(home):
