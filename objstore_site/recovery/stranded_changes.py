@@ -340,11 +340,18 @@ def _verify_journal(copy: Connection, source: sources.Source) -> Visible:
 
 
 def mark_drives(primary: Connection, mark: Mark, drives: int) -> None:
-    """Give that many drives the mark, unless the database has taken its history in meanwhile."""
+    """Give that many drives the mark, unless the database has taken its history in meanwhile.
+
+    With more than one, the store refuses requests until it has merged.
+    """
     [(is_covered,)] = primary.execute(
         "SELECT history_covers(%s)", [Jsonb(msgspec.to_builtins(mark))]
     )
-    if not is_covered:
+    if is_covered:
+        return
+    if drives > 1:
+        run(marking.require_merge(config(), mark))
+    else:
         run(marking.mark_ahead(config(), mark, drives))
 
 

@@ -38,6 +38,21 @@ SELECT name, address FROM node n WHERE state <> 'down'
  ORDER BY EXISTS (SELECT FROM drive d JOIN drive_coverage c ON c.drive_id = d.id
                    WHERE d.node_id = n.id AND c.state <> 'covered'), id
 """
+# Drives that missed a recovery. Their marks alone never stop the store; see `history_compare`.
+_MISSED_A_RECOVERY = """
+c.state <> 'covered' AND c.has_newer_rules IS NOT TRUE
+AND (c.journal_number IS NOT NULL OR c.lineage IS NOT NULL)
+"""
+_ANY_MISSED_A_RECOVERY = f"""
+SELECT d.id FROM drive_coverage c JOIN drive d ON d.id = c.drive_id
+ WHERE d.state <> 'removed' AND {_MISSED_A_RECOVERY} LIMIT 1
+"""
+# `history_current` also takes the lock that keeps a comparison from overwriting this.
+_ASSUME_NEWER_RULES = f"""
+UPDATE drive_coverage c SET has_newer_rules = true FROM history_current() h, drive d
+ WHERE d.id = c.drive_id AND d.uuid = ANY (%s::uuid[])
+   AND c.history = h.id AND c.state = 'ahead' AND {_MISSED_A_RECOVERY}
+"""
 _LAST_REQUEST_TIMEOUT_S = 2.0
 
 
@@ -143,6 +158,36 @@ async def mark_ahead(settings: Config, mark: Mark, enough: int) -> None:
         if shown >= enough:
             return
     raise QuorumNotMet("Too few drives have taken the mark of the newer data.")
+
+
+async def require_merge(settings: Config, mark: Mark) -> None:
+    """Make the store refuse requests until it has merged the changes that this mark stands for.
+
+    Two marks usually do that. A drive that missed a recovery is judged by its own journal instead,
+    which lacks these changes, so the verdict is recorded for it. Repeat this after `QuorumNotMet`.
+    """
+    async with AsyncExitStack() as stack:
+        lanes = Lanes(settings.database, misc=1, name="objstore marks")
+        stack.push_async_callback(lanes.close)
+        if not await lanes.fetch(MISC, _ANY_MISSED_A_RECOVERY):
+            await mark_ahead(settings, mark, 2)
+            return
+        try:
+            await mark_ahead(settings, mark, 2)
+        finally:
+            # Other drives may keep the marks of another journal, until a merge has taken it in.
+            await _assume_newer_rules(settings)
+        if not (await lanes.fetch(MISC, "SELECT history_is_outdated()"))[0][0]:
+            raise QuorumNotMet("Too few drives show the newer data yet.")
+
+
+async def _assume_newer_rules(settings: Config) -> None:
+    """Spares drives with a damaged or unmergeable mark, which no automatic merge would release."""
+    await mark_drives(settings)
+    async with _answering_nodes(settings) as (lanes, heard):
+        lines = [line for _, answer in heard for line in answer["drives"] if line.get("mark")]
+        drives = [line["uuid"] for line in lines if line["mark"]["position"] > 0]
+        await lanes.fetch(MISC, _ASSUME_NEWER_RULES, (drives,), writes=True)
 
 
 @asynccontextmanager

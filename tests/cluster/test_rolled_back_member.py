@@ -1,89 +1,37 @@
 """A member loses its last commits, while the only other one that has them is down."""
 
 import os
-import shutil
 import signal
-import subprocess
 import time
-from contextlib import suppress
 
-import psutil
 import psycopg
 import pytest
-from botocore.exceptions import BotoCoreError, ClientError
 
-from benchmarks import processes
 from objstore_site.home.directory import Home
-from tests.support.hosts import cluster_of_hosts
 from tests.support.local_store import wait_for
+from tests.support.lost_commits import (
+    cut_power,
+    dispatcher,
+    lose_the_last_commit,
+    named,
+    postgres,
+    read,
+    reset_to_snapshot,
+    send,
+    stall,
+    take_snapshot,
+    three_hosts,
+    wait_for_drives_ahead,
+    wait_for_merge,
+)
 
 pytestmark = [pytest.mark.cluster, pytest.mark.extended, pytest.mark.timeout(900)]
 
 
 @pytest.fixture
 def cluster():
-    with cluster_of_hosts() as made:
-        made.found()
-        for host in [made.join(wait=False), made.join(wait=False)]:
-            host.wait_until_ready()
-        client = made.client(made.settled())
-        client.create_bucket(Bucket="photos")
-        client.put_object(Bucket="photos", Key="before", Body=b"before")
-        made.wait_until_data_survives_a_host()
+    with three_hosts() as made:
         yield made
-
-
-def named(host, text):
-    """The host's processes with this text in their command line."""
-    found = []
-    for pid in processes.of_home(host.home):
-        with suppress(psutil.NoSuchProcess):
-            if text in " ".join(psutil.Process(pid).cmdline()):
-                found.append(psutil.Process(pid))
-    return found
-
-
-def dispatcher(host):
-    found = [pid for pid, role in processes.of_home(host.home).items() if role == "dispatcher"]
-    assert found
-    return map(psutil.Process, found)
-
-
-def postgres(host):
-    pid = int((Home(host.home).database / "postmaster.pid").read_text().split()[0])
-    return [psutil.Process(pid), *psutil.Process(pid).children()]
-
-
-def send(number, receivers):
-    for one in receivers:
-        with suppress(psutil.NoSuchProcess):
-            one.send_signal(number)
-
-
-def stall(standby):
-    [receiver] = named(standby, "walreceiver")
-    receiver.suspend()
-
-
-def take_snapshot(host):
-    frozen = postgres(host)
-    send(signal.SIGSTOP, frozen)
-    subprocess.run(["cp", "-a", Home(host.home).database, host.root / "snapshot"], check=True)
-    send(signal.SIGCONT, frozen)
-
-
-def reset_to_snapshot(host):
-    shutil.rmtree(Home(host.home).database)
-    (host.root / "snapshot").rename(Home(host.home).database)
-
-
-def cut_power(cluster, spared=None):
-    """The spared host is only frozen."""
-    for host in cluster.hosts:
-        host.freeze()
-    for host in cluster.hosts:
-        if host is not spared:
-            host.kill()
 
 
 def is_held(host):
@@ -91,55 +39,11 @@ def is_held(host):
     return view and view.holds_patroni and len(view.with_quorum) == 2
 
 
-def lose_the_last_commit(cluster, *, is_recorded=False, body=b"acknowledged", spares_standby=False):
-    """Returns the stopped primary, the standby without the commit, and the one with it."""
-    primary = cluster.settled()
-    lagging, confirming = (host for host in cluster.hosts if host is not primary)
-    client = cluster.client(primary)
-    # Neither the journal, the drives' marks nor etcd learn of the commit.
-    for host in cluster.hosts:
-        send(signal.SIGSTOP, dispatcher(host))
-    stall(lagging)
-    if not is_recorded:
-        send(signal.SIGSTOP, named(primary, "patroni_main"))
-    take_snapshot(primary)
-    if body:
-        client.put_object(Bucket="photos", Key="acknowledged", Body=body)
-    else:
-        primary.sql("CREATE TABLE unjournaled ()")
-    if is_recorded:
-        time.sleep(3)  # Patroni records the position in each of its rounds
-    cut_power(cluster, spared=confirming if spares_standby else None)
-    reset_to_snapshot(primary)
-    return primary, lagging, confirming
-
-
-def read(cluster, host, key):
-    try:
-        return cluster.client(host).get_object(Bucket="photos", Key=key)["Body"].read()
-    except BotoCoreError, ClientError:
-        return None
-
-
-def wait_for_merge(cluster, host):
-    def is_merged():
-        return read(cluster, host, "acknowledged") == b"acknowledged"
-
-    wait_for(is_merged, "the merge", within_s=300, tail=cluster.log_tail)
-
-
 def serve_without_the_commit(cluster, primary, lagging):
     lagging.start(wait=False)
     primary.start()
     lagging.wait_until_ready()
     cluster.client(primary).put_object(Bucket="photos", Key="later", Body=b"later")
-
-
-def wait_for_drives_ahead(cluster, host):
-    def is_ahead():
-        return host.sql("SELECT count(*) FROM drive_coverage WHERE state = 'ahead'") != [(0,)]
-
-    wait_for(is_ahead, "a drive's mark", within_s=200, tail=cluster.log_tail)
 
 
 def awaited_members(host):
@@ -235,28 +139,6 @@ def test_the_shards_of_a_copy_that_cannot_be_read_are_held_and_then_quarantined(
     wait_for(lambda: primary.sql("SELECT may_collect()") == [(True,)], "collection")
     quarantined = [file for host in cluster.hosts for file in host.root.rglob("quarantine/**/*")]
     assert any(file.is_file() and body[:100] in file.read_bytes() for file in quarantined)
-
-
-@pytest.mark.parametrize("can_start", [True, False])
-def test_a_member_that_has_missed_a_recovery_is_compared_when_it_returns(cluster, can_start):
-    _, lagging, confirming = lose_the_last_commit(cluster)
-    lagging.start(wait=False)
-    wait_for(lambda: lagging.view, "its agent")
-    lagging.manage("cluster", "recover", "--from", "standby", "--yes")
-    wait_for(lambda: read(cluster, lagging, "before"), "the recovery", within_s=120)
-    assert read(cluster, lagging, "acknowledged") is None
-    if not can_start:
-        (Home(confirming.home).database / "global" / "pg_control").write_bytes(bytes(8192))
-
-    confirming.start()
-
-    wait_for_drives_ahead(cluster, lagging)
-    outcome = (Home(confirming.home).logs / "comparison.log").read_text()
-    assert ("in the journal now" if can_start else "cannot be merged") in outcome
-    assert list(confirming.home.glob("postgresql.2*"))
-    if can_start:
-        lagging.manage("reconcile", "--yes")
-        wait_for_merge(cluster, lagging)
 
 
 def test_a_standby_that_has_diverged_without_changes_never_streams_onto_its_pages(cluster):
@@ -383,26 +265,3 @@ def test_an_awaited_standby_replaces_the_only_other_one(cluster):
 
     cluster.client(late).put_object(Bucket="photos", Key="later", Body=b"later")
     assert read(cluster, late, "before") == b"before"
-
-
-def test_commits_that_a_recovery_knew_only_from_the_marks_come_back(cluster):
-    primary = cluster.settled()
-    lagging, confirming = (host for host in cluster.hosts if host is not primary)
-    for host in cluster.hosts:
-        workers = [pid for pid, role in processes.of_home(host.home).items() if role == "worker"]
-        send(signal.SIGSTOP, map(psutil.Process, workers))  # the journal stands still
-    stall(lagging)
-    cluster.client(primary).put_object(Bucket="photos", Key="acknowledged", Body=b"acknowledged")
-    primary.sql("UPDATE tenant SET email = 'changed@example.com'")  # counts as an access rule
-    time.sleep(5)  # the marks advance
-    cut_power(cluster)
-    lagging.start(wait=False)
-    wait_for(lambda: lagging.view, "its agent")
-    lagging.manage("cluster", "recover", "--from", "standby", "--yes")
-    wait_for(lambda: read(cluster, lagging, "before"), "the recovery", within_s=120)
-
-    for host in (confirming, primary):
-        host.start(wait=False)
-
-    wait_for_merge(cluster, lagging)
-    assert lagging.sql("SELECT email FROM tenant") == [("changed@example.com",)]

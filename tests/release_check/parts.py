@@ -29,6 +29,7 @@ EXTENDED = {
     "extended-member-faults": ["cluster/test_member_faults.py"],
     "extended-recovery": ["cluster/test_recovery_campaign.py"],
     "extended-rolled-back": ["cluster/test_rolled_back_member.py"],
+    "extended-missed-recovery": ["cluster/test_missed_recovery.py"],
     "extended-volumes": ["cluster/test_volumes.py", "cluster/test_accidents.py"],
     "extended-owner": ["cluster/test_owner_is_told.py"],
     "extended-minio-volume": ["objstore_features/switching/test_*.py"],

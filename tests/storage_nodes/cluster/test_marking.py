@@ -2,7 +2,7 @@
 
 import json
 import shutil
-from contextlib import asynccontextmanager
+from contextlib import asynccontextmanager, nullcontext
 from dataclasses import replace
 from uuid import UUID, uuid4
 
@@ -12,7 +12,7 @@ from objstore_core.base.config import config
 from objstore_core.base.db.pools import Lanes
 from objstore_core.base.errors import QuorumNotMet, RemovalHeld
 from storage_nodes.cluster.health import Health
-from storage_nodes.cluster.marking import mark_ahead, mark_drives
+from storage_nodes.cluster.marking import mark_ahead, mark_drives, require_merge
 from storage_nodes.formats.shard_name import JournalName, ShardName
 from storage_nodes.node import history_mark
 from storage_nodes.node.disk import CWD, Disk, OwnedFd
@@ -145,6 +145,69 @@ async def test_marks_for_a_standbys_changes_stop_the_store_and_are_not_replaced(
         assert it.is_outdated()
         assert [mark_of(path)["history"] for path in node.paths] == [str(first.history)] * 2
         assert await it.removable() == [False, False]
+
+
+@pytest.mark.parametrize(
+    ("state", "journal_number", "has_newer_rules", "own_mark"),
+    [
+        pytest.param("covered", None, None, None, id="no recovery"),
+        pytest.param("unverified", 5, None, None, id="not compared since its return"),
+        pytest.param("ahead", 5, None, "same", id="not examined yet"),
+        pytest.param("ahead", 5, False, "same", id="its own journal has no rules"),
+        pytest.param("ahead", 5, False, "other", id="marked for another journal"),
+        pytest.param("ahead", None, None, "same", id="ahead before the recovery"),
+    ],
+)
+async def test_a_merge_is_required_even_if_the_second_drive_has_missed_a_recovery(
+    node, rows, state, journal_number, has_newer_rules, own_mark
+):
+    settings = replace(
+        config(), nodes=replace(config().nodes, key_file=node.home / "keys/node.key")
+    )
+    mark = history_mark.Mark(history=uuid4(), position=7, lineage=uuid4())
+    lineage = {None: None, "same": mark.lineage, "other": uuid4()}[own_mark]
+    own = own_mark and json.dumps(
+        {"history": str(mark.history), "position": 6, "lineage": str(lineage)}
+    )
+    async with watched(node, rows) as it:
+        await it.until(it.removable, [True, True])
+        await it.restart(own)
+        rows.execute(
+            "UPDATE drive_coverage SET state = %s, journal_number = %s, has_newer_rules = %s,"
+            " lineage = %s WHERE drive_id = (SELECT id FROM drive ORDER BY path LIMIT 1)",
+            [state, journal_number, has_newer_rules, lineage],
+        )
+
+        # With one marked drive, the host keeps its pending mark until its own journal is merged.
+        with pytest.raises(QuorumNotMet) if own_mark == "other" else nullcontext():
+            await require_merge(settings, mark)
+
+        await it.health.round()
+        assert it.is_outdated()
+        assert it.states() == ["ahead", "ahead"]
+        assert mark_of(node.paths[1])["position"] == mark.position
+
+
+@pytest.mark.parametrize("position", [0, history_mark.UNREADABLE])
+async def test_a_mark_that_no_merge_would_accept_is_not_used_to_require_one(node, rows, position):
+    settings = replace(
+        config(), nodes=replace(config().nodes, key_file=node.home / "keys/node.key")
+    )
+    async with watched(node, rows) as it:
+        await it.until(it.removable, [True, True])
+        await it.restart(json.dumps({"history": str(uuid4()), "position": position}))
+        rows.execute(
+            "UPDATE drive_coverage SET state = 'unverified', journal_number = 5"
+            " WHERE drive_id = (SELECT id FROM drive ORDER BY path LIMIT 1)"
+        )
+
+        with pytest.raises(QuorumNotMet):
+            await require_merge(
+                settings, history_mark.Mark(history=uuid4(), position=7, lineage=uuid4())
+            )
+
+        assert it.states() == ["ahead", "ahead"]
+        assert not it.is_outdated()
 
 
 @pytest.mark.parametrize("newer", ["position", "history", "damaged"])
