@@ -5,13 +5,14 @@ from __future__ import annotations
 import json
 from collections.abc import Callable, Sequence
 from typing import Any
+from uuid import UUID
 
 from objstore_core.base.errors import BadFormat, ShardCorrupt, ShardMissing
 from objstore_core.django_helpers import statements
 from storage_nodes.cluster.marking import is_unknown
 from storage_nodes.formats.shard_name import JournalName
 from storage_nodes.journal.access_tables import DOCUMENT_KINDS, IDENTITIES
-from storage_nodes.journal.format import Decoder, Entry
+from storage_nodes.journal.format import HEADER_SIZE, Decoder, Entry, parse_header
 from storage_nodes.stores.base import ShardStore
 
 _PIECE = 4 << 20
@@ -68,6 +69,18 @@ async def entries_of(store: ShardStore, name: JournalName) -> list[Entry] | None
     except BadFormat, ShardCorrupt, ShardMissing:
         return None
     return found
+
+
+async def lineage_of(store: ShardStore, name: JournalName) -> UUID | None:
+    """None if the header is damaged or the file has disappeared."""
+    try:
+        reader = await store.open(name)
+        try:
+            return parse_header(bytes(await reader.read(0, HEADER_SIZE))).lineage
+        finally:
+            await reader.close()
+    except BadFormat, ShardCorrupt, ShardMissing:
+        return None
 
 
 def may_restrict(entry: Entry, has_bucket: Callable[[str], bool]) -> bool:

@@ -6,6 +6,7 @@ the drive queues the job, until there is a verdict.
 
 from __future__ import annotations
 
+import json
 import logging
 from collections.abc import Generator, Iterator
 from functools import cache
@@ -15,6 +16,7 @@ from django.db.models import F
 from buckets.models import Bucket
 from objstore_core.base.config import config
 from objstore_core.base.errors import OutdatedDatabase, StoreError
+from objstore_core.django_helpers import statements
 from objstore_core.jobs.step import Step
 from storage_nodes.formats.shard_name import JournalName
 from storage_nodes.journal import newer_rules
@@ -27,6 +29,15 @@ from workers.helpers.storage import run
 
 log = logging.getLogger(__name__)
 _TIMEOUT_S = 30.0
+# Both histories draw the same ids, so the time tells their changes apart.
+_HAS_CHANGE = """
+SELECT EXISTS (SELECT FROM change WHERE xid = %s::text::xid8 AND id = %s AND at = %s::timestamptz)
+"""
+# The last transaction that a merge has taken from this journal; see `divergence.remember_merge`.
+_MERGED_UP_TO = """
+SELECT coalesce(max(least((digests ->> 'last')::bigint, (digests ->> 'position')::bigint)), 0)
+  FROM diverged_row WHERE operation = 'source' AND (digests ->> 'lineage')::uuid = %s
+"""
 
 
 def examine(drive_id: int, cursor: int | None) -> Iterator[Step]:
@@ -57,7 +68,7 @@ async def _connect(address: str) -> HttpNode:
 
 
 def _reached(node: HttpNode, drive: Drive) -> int:
-    """How far the database contains the drive's history, perhaps by a merge from another host."""
+    """How far the database knows the drive's history, perhaps by a merge from another host."""
     lines = run(node.drives(drive.node.name))["drives"]
     marks = [line.get("mark") for line in lines if line["uuid"] == str(drive.uuid)]
     history = DatabaseHistory.objects.filter(pk__in=[one["history"] for one in marks if one])
@@ -81,10 +92,20 @@ def _from_any_drive(name: JournalName) -> list[Entry] | None:
     return None
 
 
+def _has_change(entry: Entry) -> bool:
+    """A standby or a backup has rows for its changes. A merge adds none."""
+    at = json.loads(entry.payload, parse_int=str).get("at")
+    return bool(statements.one(_HAS_CHANGE, str(entry.xid), entry.id, at))
+
+
 def _search(store: ShardStore, known: int, reached: int, done: int) -> Generator[Step, None, bool]:
     @cache
     def has_bucket(bucket_id: str) -> bool:
         return Bucket.objects.filter(pk=bucket_id).exists()
+
+    @cache
+    def merged_up_to(name: JournalName) -> int:
+        return int(statements.one(_MERGED_UP_TO, run(newer_rules.lineage_of(store, name))))
 
     files = run(newer_rules.unknown_files(store, known))
     lacks_beginning = not done and newer_rules.are_trimmed(files, known)
@@ -97,7 +118,12 @@ def _search(store: ShardStore, known: int, reached: int, done: int) -> Generator
         for entry in entries:
             if entry.xid <= reached:
                 lacks_beginning = False
-            elif lacks_beginning or newer_rules.may_restrict(entry, has_bucket):
+            if lacks_beginning:
+                return True
+            # The position alone is no evidence: a recovery also accepts marks beyond its journal.
+            if newer_rules.may_restrict(entry, has_bucket) and not (
+                entry.xid <= reached and (_has_change(entry) or entry.xid <= merged_up_to(name))
+            ):
                 return True
         if not lacks_beginning:
             yield Step(done=name.number - known, cursor=name.number)

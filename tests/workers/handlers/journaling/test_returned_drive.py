@@ -1,6 +1,7 @@
 """Which changes in the journal of a returning drive stop the store."""
 
 import json
+from datetime import timedelta
 from unittest.mock import AsyncMock
 from uuid import UUID
 
@@ -14,8 +15,9 @@ from objstore_core.tenants import accounts
 from objstore_core.tenants.iam.external import ExternalAccount, IdentitySource
 from objstore_core.tenants.models import SecondFactor
 from storage_nodes.formats.shard_name import JournalName
-from storage_nodes.journal import files
+from storage_nodes.journal import files, newer_rules
 from storage_nodes.journal.format import START, Encoder, JournalHeader
+from storage_nodes.models import DivergedRow
 from tests.support.rebuilding import register
 from workers.handlers.journaling import returned_drive
 from workers.helpers.storage import run
@@ -94,13 +96,52 @@ def test_only_what_may_restrict_access_counts(returned, change, stops):
     assert returned.stops_the_store() == stops
 
 
-def test_changes_that_the_database_has_do_not_count(returned):
+@pytest.mark.parametrize("is_same_change", [False, True])
+def test_changes_that_the_database_has_do_not_count(returned, is_same_change):
+    at = clock.now()
     for number in (KNOWN, KNOWN + 1):
         assert not returned.stops_the_store()
-        returned.write(number, row("access_key", "delete"))
+        returned.write(number, row("access_key", "delete") | {"at": at.isoformat()})
+    statements.changed(
+        "INSERT INTO change (xid, id, at, kind, body) VALUES (%s::xid8, 1, %s, 'test', '{}')",
+        str(XID + KNOWN + 1),
+        at if is_same_change else at + timedelta(microseconds=1),
+    )
 
     assert returned.stops_the_store()
-    assert not returned.stops_the_store(reached=XID + KNOWN + 1)
+    assert returned.stops_the_store(reached=XID + KNOWN + 1) != is_same_change
+
+
+@pytest.mark.parametrize(
+    ("merged", "stops"),
+    [
+        pytest.param(None, True, id="no merge"),
+        pytest.param({}, False, id="a merge has taken it"),
+        pytest.param({"last": XID + KNOWN}, True, id="the merged journal ended before it"),
+        pytest.param({"position": XID + KNOWN}, True, id="that one began with it"),
+        pytest.param({"lineage": THEIRS}, True, id="another journal was merged"),
+    ],
+)
+def test_a_revocation_below_an_accepted_mark_counts_unless_it_was_merged(
+    returned, drives, merged, stops
+):
+    xid = XID + KNOWN + 1
+    for store in drives.everything.values():  # upkeep copies files that nobody has merged, too
+        Returned(store, returned.bucket).write(KNOWN + 1, row("access_key", "delete"))
+    if merged is not None:
+        source = {"lineage": str(UUID(int=3)), "last": xid, "position": xid} | merged
+        DivergedRow.objects.create(history=THEIRS, key=[], operation="source", digests=source)
+
+    assert returned.stops_the_store()
+    assert returned.stops_the_store(reached=xid) == stops
+
+
+def test_a_file_with_a_damaged_header_is_of_no_merged_journal(returned):
+    name = JournalName(KNOWN + 1, 1, "jrn")
+    assert run(newer_rules.lineage_of(returned.store, name)) is None
+    run(files.write({0: returned.store}, [0], name, [bytes(10)]))
+
+    assert run(newer_rules.lineage_of(returned.store, name)) is None
 
 
 def test_changes_that_were_trimmed_may_be_anything(returned):
