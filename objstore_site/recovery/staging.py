@@ -38,7 +38,8 @@ INSERT INTO merged SELECT '{table}', {key}, '{operation}', to_jsonb(t) FROM chan
 _SOURCE = """
 INSERT INTO merged
 SELECT 'database_history', jsonb_build_array(id), 'source',
-       jsonb_build_object('position', position, 'lineage', %s::uuid, 'last', %s::bigint)
+       jsonb_build_object('position', position, 'lineage', %s::uuid, 'last', %s::bigint,
+                          'reached', %s::bigint)
   FROM later.database_history WHERE is_current
 """
 _HOMELESS = "SELECT EXISTS (SELECT FROM version WHERE bucket_id NOT IN (SELECT id FROM bucket))"
@@ -211,7 +212,7 @@ def staged(connection: Connection, journal: History) -> Iterator[Staged]:
     )
     for table in BY_NAME:
         stage.run(f"ALTER TABLE {table} DISABLE TRIGGER USER")
-    stage.run(_SOURCE, journal.lineage, journal.last.xid)
+    stage.run(_SOURCE, journal.lineage, journal.last.xid, journal.position)
     with schema.cached():  # disabling the triggers has locked the tables
         _take_newest(stage)  # first, because the trusted time decides which locks hold
         stage.run_file("missed_deletes.sql")

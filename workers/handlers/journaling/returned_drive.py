@@ -35,8 +35,8 @@ SELECT EXISTS (SELECT FROM change WHERE xid = %s::text::xid8 AND id = %s AND at 
 """
 # The last transaction that a merge has taken from this journal; see `divergence.remember_merge`.
 _MERGED_UP_TO = """
-SELECT coalesce(max(least((digests ->> 'last')::bigint, (digests ->> 'position')::bigint)), 0)
-  FROM diverged_row WHERE operation = 'source' AND (digests ->> 'lineage')::uuid = %s
+SELECT coalesce(max((digests ->> 'reached')::bigint), 0) FROM diverged_row
+ WHERE operation = 'source' AND (digests ->> 'lineage')::uuid = %s
 """
 
 
@@ -107,6 +107,10 @@ def _search(store: ShardStore, known: int, reached: int, done: int) -> Generator
     def merged_up_to(name: JournalName) -> int:
         return int(statements.one(_MERGED_UP_TO, run(newer_rules.lineage_of(store, name))))
 
+    def is_contained(name: JournalName, entry: Entry) -> bool:
+        """The position alone is no evidence: a recovery also accepts marks beyond its journal."""
+        return entry.xid <= reached and (_has_change(entry) or entry.xid <= merged_up_to(name))
+
     files = run(newer_rules.unknown_files(store, known))
     lacks_beginning = not done and newer_rules.are_trimmed(files, known)
     for name in files:
@@ -116,15 +120,10 @@ def _search(store: ShardStore, known: int, reached: int, done: int) -> Generator
         if entries is None and (entries := _from_any_drive(name)) is None:
             return True  # it may have held a revocation
         for entry in entries:
-            if entry.xid <= reached:
+            if lacks_beginning or newer_rules.may_restrict(entry, has_bucket):
+                if not is_contained(name, entry):
+                    return True
                 lacks_beginning = False
-            if lacks_beginning:
-                return True
-            # The position alone is no evidence: a recovery also accepts marks beyond its journal.
-            if newer_rules.may_restrict(entry, has_bucket) and not (
-                entry.xid <= reached and (_has_change(entry) or entry.xid <= merged_up_to(name))
-            ):
-                return True
         if not lacks_beginning:
             yield Step(done=name.number - known, cursor=name.number)
     return lacks_beginning

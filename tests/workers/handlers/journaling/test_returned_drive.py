@@ -37,6 +37,11 @@ def amend(column, bucket=OURS):
     return {"kind": "amend", "bucket": bucket, "body": {"set": {column: None}}}
 
 
+def record_merge(**details):
+    source = {"lineage": str(UUID(int=3))} | details
+    DivergedRow.objects.create(history=THEIRS, key=[], operation="source", digests=source)
+
+
 class Returned:
     def __init__(self, store, bucket):
         self.store, self.bucket = store, bucket
@@ -117,8 +122,8 @@ def test_changes_that_the_database_has_do_not_count(returned, is_same_change):
     [
         pytest.param(None, True, id="no merge"),
         pytest.param({}, False, id="a merge has taken it"),
-        pytest.param({"last": XID + KNOWN}, True, id="the merged journal ended before it"),
-        pytest.param({"position": XID + KNOWN}, True, id="that one began with it"),
+        pytest.param({"reached": XID + KNOWN}, True, id="the merged journal ended before it"),
+        pytest.param({"reached": None}, True, id="the merge did not record its end"),
         pytest.param({"lineage": THEIRS}, True, id="another journal was merged"),
     ],
 )
@@ -129,8 +134,7 @@ def test_a_revocation_below_an_accepted_mark_counts_unless_it_was_merged(
     for store in drives.everything.values():  # upkeep copies files that nobody has merged, too
         Returned(store, returned.bucket).write(KNOWN + 1, row("access_key", "delete"))
     if merged is not None:
-        source = {"lineage": str(UUID(int=3)), "last": xid, "position": xid} | merged
-        DivergedRow.objects.create(history=THEIRS, key=[], operation="source", digests=source)
+        record_merge(**{"reached": xid} | merged)
 
     assert returned.stops_the_store()
     assert returned.stops_the_store(reached=xid) == stops
@@ -152,6 +156,8 @@ def test_changes_that_were_trimmed_may_be_anything(returned):
     returned.write(KNOWN + 7, kind="snap")
 
     assert returned.stops_the_store()
+    assert returned.stops_the_store(reached=XID + KNOWN + 6)
+    record_merge(reached=XID + KNOWN + 6)
     assert not returned.stops_the_store(reached=XID + KNOWN + 6)
 
 
