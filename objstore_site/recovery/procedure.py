@@ -51,7 +51,7 @@ SELECT d.uuid, c.journal_number FROM drive_coverage c JOIN drive d ON d.id = c.d
 _MAY_HAVE_GONE_BACK = """
 SELECT FROM database_history o WHERE number > 0 AND cause IN ('restore', 'reconcile')
    AND NOT EXISTS (SELECT FROM later.database_history t WHERE t.id = o.id)
-   AND NOT EXISTS (SELECT FROM diverged_row WHERE history = o.id)
+   AND NOT EXISTS (SELECT FROM diverged_row WHERE history = o.id AND operation <> 'accepted')
 """
 # Consumers may have seen changes that are gone, or have missed those that were merged.
 _EXPIRE_CURSORS = """
@@ -164,7 +164,9 @@ def run(
             return result
         unmerged = new_history.uncovered(connection, accepted)
         gives_up = plan.discards or result.gaps or unmerged
-        notes = new_history.begin_history(connection, directories, plan.cause, left_ahead=others)
+        notes = new_history.begin_history(
+            connection, directories, plan.cause, journal, left_ahead=others
+        )
         if any(mark.position == UNREADABLE for mark in unmerged.values()):
             notes = [*notes, _GIVEN_UP]
         if journal is not None:

@@ -212,7 +212,7 @@ def staged(connection: Connection, journal: History) -> Iterator[Staged]:
     )
     for table in BY_NAME:
         stage.run(f"ALTER TABLE {table} DISABLE TRIGGER USER")
-    stage.run(_SOURCE, journal.lineage, journal.last.xid, journal.position)
+    stage.run(_SOURCE, journal.lineage, journal.last.xid, journal.complete_position)
     with schema.cached():  # disabling the triggers has locked the tables
         _take_newest(stage)  # first, because the trusted time decides which locks hold
         stage.run_file("missed_deletes.sql")

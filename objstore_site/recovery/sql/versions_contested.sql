@@ -2,9 +2,17 @@
 -- the journal's version counts as new unless something shows that this database once had it.
 
 -- How far the histories are the same. Transaction ids are comparable only if the other has had no recovery since.
+-- A recovery may have accepted a position without having all changes up to it, and a merge may have added them since.
 CREATE TEMP TABLE shared_until ON COMMIT DROP AS
+WITH contained AS (
+    SELECT (key ->> 0)::uuid AS id,
+           greatest(min((digests ->> 0)::bigint) FILTER (WHERE operation = 'accepted'),
+                    max((digests ->> 'reached')::bigint) FILTER (WHERE operation = 'source')) AS position
+      FROM diverged_row WHERE table_name = 'database_history' GROUP BY 1 HAVING bool_or(operation = 'accepted')
+)
 SELECT coalesce((
-           SELECT o.position FROM later.database_history t JOIN database_history o USING (id)
+           SELECT least(o.position, contained.position)
+             FROM later.database_history t JOIN database_history o USING (id) LEFT JOIN contained USING (id)
             WHERE NOT EXISTS (SELECT FROM later.database_history n WHERE n.number > t.number AND n.cause <> 'start')
               AND t.number > 0 ORDER BY t.number DESC LIMIT 1), 0) AS xid,
        coalesce((

@@ -49,6 +49,11 @@ class File:
     footer: JournalFooter
     copies: tuple[Path, ...]
 
+    @property
+    def end(self) -> Place:
+        """The change that the next file follows."""
+        return self.header.after if self.name.kind == "snap" else self.footer.last
+
 
 @dataclass(frozen=True, slots=True)
 class Visible:
@@ -75,6 +80,8 @@ class History:
     segments: list[File]
     gaps: list[str] = field(default_factory=list)
     damaged: list[str] = field(default_factory=list)
+    # The last file before the first gap; None if there are no gaps.
+    before_gap: File | None = None
     # Filled by reading.
     about: dict[str, object] = field(default_factory=dict)
 
@@ -90,9 +97,17 @@ class History:
     @property
     def position(self) -> int:
         """The newest transaction that it is known to reach; after `snapshot_rows`."""
+        return self._position_at(self.last)
+
+    @property
+    def complete_position(self) -> int:
+        """Like `position`, but it ends at the first gap."""
+        return self._position_at(self.before_gap.end if self.before_gap else self.last)
+
+    def _position_at(self, place: Place) -> int:
         seen = Visible.parse(str(self.about["visible"])).xmin - 1 if self.about else 0
         # A lineage begins at id 0 of a transaction that had not ended yet.
-        return max(self.last.xid - (self.last.id == 0), seen)
+        return max(place.xid - (place.id == 0), seen)
 
     @property
     def is_mixed(self) -> bool:
@@ -198,15 +213,18 @@ def _starting_at(chosen: File, files: Sequence[File], damaged: list[str]) -> His
     # Of rivals that follow the same place the longest first: the others add nothing.
     segments.sort(key=lambda f: (f.header.after, tuple(-n for n in f.footer.last)))
     history = History(chosen, segments, damaged=damaged)
-    at = chosen.header.after
+    at, connected = chosen.header.after, chosen
     for file in segments:
         if file.header.after > at:
             history.gaps.append(
                 f"between change {at.xid}/{at.id} and {file.header.after.xid}/"
                 f"{file.header.after.id}, before file {file.name}"
             )
+        if not history.gaps and file.footer.last > at:
+            connected = file
         at = max(at, file.footer.last)
     history.gaps += _untold(chosen, files, segments, damaged)
+    history.before_gap = connected if history.gaps else None
     return history
 
 

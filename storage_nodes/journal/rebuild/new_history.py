@@ -13,6 +13,7 @@ from psycopg.types.json import Jsonb
 
 from objstore_core.base.db.conninfo import Connection
 from objstore_core.base.wording import counted
+from storage_nodes.formats.shard_name import NUMBERS_OF_A_YEAR
 from storage_nodes.journal.rebuild.directories import Directory
 from storage_nodes.journal.rebuild.history import History
 from storage_nodes.node.history_mark import Mark
@@ -31,12 +32,14 @@ ON CONFLICT (id) DO UPDATE SET position = greatest(known.position, excluded.posi
 _PRESENT = """
 DELETE FROM drive_coverage WHERE drive_id IN (SELECT id FROM drive WHERE uuid = ANY (%s))
 """
-# The drives of a node share its fate, so those that are here speak for the others.
+# The drives of a node share its fate, so those that are here speak for the others. That does not
+# hold if the journal has a gap, whose files may be on any absent drive.
 _ABSENT = """
 INSERT INTO drive_coverage AS known (drive_id, state, journal_number)
 SELECT id, 'unverified', %(number)s FROM drive d
  WHERE state <> 'removed'
-   AND NOT EXISTS (SELECT FROM drive s WHERE s.node_id = d.node_id AND s.uuid = ANY (%(present)s))
+   AND NOT EXISTS (SELECT FROM drive s WHERE s.node_id = d.node_id AND s.uuid = ANY (%(present)s)
+                                         AND (s.id = d.id OR NOT %(has_gap)s))
 ON CONFLICT (drive_id) DO UPDATE SET state = 'unverified', history = NULL,
     journal_number = excluded.journal_number
  WHERE known.state = 'covered'
@@ -61,6 +64,15 @@ SELECT retire(id, epoch, drives, layout, interval '0') FROM segment s
 _IN_DOUBT = """
 SELECT count(*) FROM drive_coverage c JOIN drive d ON d.id = c.drive_id
  WHERE c.state <> 'covered' AND d.state <> 'removed'
+"""
+_POSITIONS = "SELECT id, position FROM database_history"
+_CURRENT_POSITION = "SELECT coalesce(max(position), 0) FROM database_history WHERE is_current"
+# How far the database really has a history whose position is higher; see `versions_contested.sql`.
+_RECORD_ACCEPTED = """
+INSERT INTO diverged_row (history, table_name, key, operation, digests)
+SELECT id, 'database_history', jsonb_build_array(%s::uuid), 'accepted',
+       jsonb_build_array(%s::bigint)
+  FROM database_history WHERE is_current
 """
 _SKIP_DRIVE_IDS = """
 SELECT setval(pg_get_serial_sequence('drive', 'id'),
@@ -106,6 +118,7 @@ def begin_history(
     connection: Connection,
     directories: Sequence[Directory],
     cause: str,
+    journal: History | None = None,
     *,
     left_ahead: Sequence[Directory] = (),
 ) -> list[str]:
@@ -114,14 +127,14 @@ def begin_history(
     The caller has taken in their newer data, quarantined it, or was told to give it up.
     """
     accepted = [one for one in directories if one not in left_ahead]
+    contained = _contained(connection, accepted, journal)
     for mark in uncovered(connection, accepted).values():
         connection.execute(_ACCEPT, (mark.history, mark.position))
-    known = connection.execute("SELECT number FROM journal_state").fetchall()
-    numbers = [name.number for one in directories for name in one.journal()]
     present = [one.drive for one in directories]
     connection.execute(_PRESENT, [[one.drive for one in accepted]])
-    number = max([0, *numbers, *(row[0] for row in known)])
-    connection.execute(_ABSENT, {"number": number, "present": present})
+    number = _last_known_file(connection, directories, journal)
+    has_gap = bool(journal and journal.before_gap)
+    connection.execute(_ABSENT, {"number": number, "present": present, "has_gap": has_gap})
     connection.execute(_EXAMINE_AGAIN, [present])
     connection.execute(_LEFT_AHEAD, [[one.drive for one in left_ahead]])
     connection.execute(_RETIRE_DEAD)
@@ -134,8 +147,36 @@ def begin_history(
     [(in_doubt,)] = connection.execute(_IN_DOUBT)
     if not in_doubt:
         return []
+    for history, position in connection.execute(_POSITIONS).fetchall():
+        if contained.get(history, position) < position:
+            connection.execute(_RECORD_ACCEPTED, (history, contained[history]))
     connection.execute(_SKIP_DRIVE_IDS, [_DRIVE_ID_MARGIN])
     return [
         f"{counted(in_doubt, 'drive')} may have newer data. Nothing is collected until"
         " `objstore status` no longer says so."
     ]
+
+
+def _contained(
+    connection: Connection, accepted: Sequence[Directory], journal: History | None
+) -> dict[UUID, int]:
+    """Up to which transaction the database has every change of each history."""
+    positions: dict[UUID, int] = dict(connection.execute(_POSITIONS).fetchall())
+    # A history that only a mark names has followed the last known one.
+    last = journal.position if journal else connection.execute(_CURRENT_POSITION).fetchall()[0][0]
+    marked = {mark.history: last for mark in uncovered(connection, accepted).values()}
+    if journal is None or journal.before_gap is None:
+        return marked | positions
+    return {one: min(at, journal.complete_position) for one, at in (marked | positions).items()}
+
+
+def _last_known_file(
+    connection: Connection, directories: Sequence[Directory], journal: History | None
+) -> int:
+    """The number up to which no journal file of a returning drive can have news."""
+    number = max((name.number for one in directories for name in one.journal()), default=0)
+    if journal and journal.before_gap:
+        # A returning drive is searched for a year of numbers, which must include newer files too.
+        number = max(journal.before_gap.name.number, number - NUMBERS_OF_A_YEAR // 2)
+    own = [row[0] for row in connection.execute("SELECT number FROM journal_state")]
+    return max([number, *own])

@@ -93,7 +93,7 @@ def rebuild(
             connection, told, found, report, accept_gaps, progress, None if refused else held_since
         )
         progress("saving the database")
-        report.notes += new_history.begin_history(connection, found, "rebuild")
+        report.notes += new_history.begin_history(connection, found, "rebuild", told)
         for finish in finishers:
             finish(connection, told, report)
         connection.execute("SELECT repeat_recovered_deletes()")

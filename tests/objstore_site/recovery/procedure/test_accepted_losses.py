@@ -1,0 +1,141 @@
+"""Changes that a recovery went ahead without still count when their drives return."""
+
+import msgspec
+import psycopg
+import pytest
+
+from objstore_core.django_helpers import statements
+from objstore_core.tenants import credentials
+from objstore_site.recovery import procedure
+from storage_nodes.journal.rebuild import new_history
+from storage_nodes.journal.rebuild.directories import Directory
+from storage_nodes.node.history_mark import Mark
+from tests.objstore_site.recovery.procedure.test_closing import merge
+from tests.objstore_site.recovery.procedure.test_merging import change
+from tests.objstore_site.recovery.procedure.test_repeated import AWAY, make_journal_newer
+from tests.support.journals import copy_changes
+from workers.handlers.journaling import returned_drive
+
+IN_DOUBT = "SELECT drive_id, journal_number FROM drive_coverage WHERE state = 'unverified'"
+
+
+def leave_only_on(source, drive):
+    """Move the newest journal file to that drive, and return its name."""
+    copy_changes()
+    name, stores = source.journal()[-1], source.storage.everything
+    content = next(store.shards[name] for store in stores.values() if name in store.shards)
+    source.forget(name)
+    stores[drive].shards[name] = content
+    return name
+
+
+def stops_the_store(source, copy, drive):
+    steps = returned_drive._search(
+        source.storage.everything[drive], dict(copy.sql(IN_DOUBT))[drive], 1 << 60, 0
+    )
+    with copy.in_copy():
+        try:
+            while True:
+                next(steps)
+        except StopIteration as end:
+            return end.value
+
+
+def recover(source, copy, how, away):
+    if how == "rebuild":
+        source.rebuild(without=away, accept_gaps=True)
+    else:
+        copy.recover(cause=procedure.RESTORE, without=away, accepts_gaps=True)
+    make_journal_newer(copy)
+
+
+@pytest.mark.parametrize(
+    ("how", "away", "is_last"),
+    [
+        ("rebuild", AWAY, False),
+        ("restore", AWAY, False),
+        ("rebuild", AWAY[:1], False),
+        ("rebuild", AWAY, True),
+    ],
+)
+def test_a_revocation_in_a_gap_stops_the_store_until_it_is_merged(source, copy, how, away, is_last):
+    bucket = source.bucket("")
+    statements.rows("SELECT history_compare('[]')")
+    copy_changes()
+    if how == "restore":
+        copy.fork()
+    credentials.disable(bucket.access_key)
+    name = leave_only_on(source, away[0])
+    if is_last:
+        source.storage.everything[1].shards[name] = bytearray(b"a damaged copy")
+    else:
+        source.do(bucket, "put", "later", b"1")
+        copy_changes()
+    recover(source, copy, how, away)
+    assert copy.column("SELECT enabled FROM access_key") == [True]
+
+    assert dict(copy.sql(IN_DOUBT)) == dict.fromkeys(away, name.number - 1)
+    assert stops_the_store(source, copy, away[0])
+
+    assert not copy.recover().gaps
+    assert copy.column("SELECT enabled FROM access_key") == [False]
+    assert not copy.sql(IN_DOUBT)
+
+
+def test_without_a_gap_a_missing_drive_is_not_in_doubt(source, copy):
+    source.do(source.bucket(""), "put", "key", b"1")
+    copy_changes()
+
+    source.rebuild(without=AWAY[:1], accept_gaps=True)
+
+    assert not copy.sql(IN_DOUBT)
+
+
+def test_a_gap_long_ago_does_not_hide_the_newest_files(source, monkeypatch):
+    bucket = source.bucket("")
+    for number in range(6):
+        source.do(bucket, "put", "key", bytes(number))
+        copy_changes()
+    source.forget(source.journal()[-6])
+    monkeypatch.setattr(new_history, "NUMBERS_OF_A_YEAR", 4)
+
+    source.rebuild(without=AWAY, accept_gaps=True)
+
+    with psycopg.connect(source.target) as connection:
+        assert {row[1] for row in connection.execute(IN_DOUBT)} == {source.journal()[-1].number - 2}
+
+
+@pytest.mark.parametrize("how", ["rebuild", "restore"])
+@pytest.mark.parametrize("lost", ["end", "middle"])
+def test_a_missed_change_conflicts_with_a_later_one(source, copy, monkeypatch, how, lost):
+    calm, written, shared = (source.bucket("") for _ in range(3))
+    source.do(shared, "put", "shared", b"1")
+    if how == "restore":
+        copy.fork()
+    source.do(calm, "put", "calm", b"1")
+    statements.rows("SELECT history_compare('[]')")
+    copy_changes()
+    first = len(source.journal())
+    source.do(written, "put", "written", b"22")
+    change(source, shared, "shared", {"acl": "private"})
+    [(compared,)] = statements.rows("SELECT (history_compare('[]') -> 'mark')::text")
+    leave_only_on(source, AWAY[0])
+    assert len(source.journal()) == first + 1
+    if lost == "middle":
+        source.do(calm, "put", "later", b"1")
+        copy_changes()
+    with monkeypatch.context() as patch:
+        mark = msgspec.json.decode(compared, type=Mark)
+        patch.setattr(Directory, "mark", lambda _: mark)
+        recover(source, copy, how, AWAY)
+    for bucket, key in ((calm, "calm"), (written, "written")):
+        with copy.in_copy(bucket) as own:
+            source.do(own, "put", key, b"333")
+    with copy.in_copy(shared) as own:
+        change(source, own, "shared", {"acl": "public-read"})
+
+    _, closed = merge(copy)
+
+    assert set(closed) == {written.bucket, shared.bucket}
+    versions = [(key.partition("-")[0], size) for key, size in copy.versions() if key != "later"]
+    assert versions == [("calm", 3), ("shared", 1), ("written", 3), ("written.recovered", 2)]
