@@ -80,7 +80,7 @@ _RECALL = """
 INSERT INTO touched
 SELECT table_name, key, replace(operation, 'undone ', ''),
        ARRAY(SELECT jsonb_array_elements_text(digests))
-  FROM diverged_row WHERE operation NOT IN ('source', 'accepted')
+  FROM diverged_row WHERE operation <> 'source'
    AND starts_with(operation, 'undone ') = %s AND history = ANY (%s::uuid[])
 """
 # Such a row came from the time that both histories share.

@@ -47,11 +47,15 @@ _IN_DOUBT = """
 SELECT d.uuid, c.journal_number FROM drive_coverage c JOIN drive d ON d.id = c.drive_id
  WHERE c.state <> 'covered' AND c.journal_number IS NOT NULL
 """
-# An operator's recovery that the journal predates, and that kept no record of what it took back.
+# An operator's recovery that the journal predates, and has no whole record of what it took back.
 _MAY_HAVE_GONE_BACK = """
 SELECT FROM database_history o WHERE number > 0 AND cause IN ('restore', 'reconcile')
    AND NOT EXISTS (SELECT FROM later.database_history t WHERE t.id = o.id)
-   AND NOT EXISTS (SELECT FROM diverged_row WHERE history = o.id AND operation <> 'accepted')
+   AND (NOT EXISTS (SELECT FROM diverged_row WHERE history = o.id) OR EXISTS (
+        SELECT FROM diverged_row WHERE history = o.id AND digests ? 'lacks_files'))
+"""
+_RECORD_IS_PARTIAL = """
+UPDATE merged SET content = content || '{"lacks_files": true}' WHERE op = 'source'
 """
 # Consumers may have seen changes that are gone, or have missed those that were merged.
 _EXPIRE_CURSORS = """
@@ -164,12 +168,17 @@ def run(
             return result
         unmerged = new_history.uncovered(connection, accepted)
         gives_up = plan.discards or result.gaps or unmerged
+        lacks_files = bool(result.gaps) and new_history.lacks_journal_files(
+            connection, directories, journal
+        )
         notes = new_history.begin_history(
-            connection, directories, plan.cause, journal, left_ahead=others
+            connection, directories, plan.cause, journal, left_ahead=others, lacks_files=lacks_files
         )
         if any(mark.position == UNREADABLE for mark in unmerged.values()):
             notes = [*notes, _GIVEN_UP]
         if journal is not None:
+            if plan.goes_back and lacks_files:
+                connection.execute(_RECORD_IS_PARTIAL)
             divergence.remember_merge(connection)
         connection.execute("SELECT repeat_recovered_deletes()")  # a closed bucket would take none
         if plan.cause == AUTOMATIC and stage:

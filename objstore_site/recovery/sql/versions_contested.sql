@@ -6,7 +6,7 @@
 CREATE TEMP TABLE shared_until ON COMMIT DROP AS
 WITH contained AS (
     SELECT (key ->> 0)::uuid AS id,
-           greatest(min((digests ->> 0)::bigint) FILTER (WHERE operation = 'accepted'),
+           greatest(min((digests #>> '{}')::bigint) FILTER (WHERE operation = 'accepted'),
                     max((digests ->> 'reached')::bigint) FILTER (WHERE operation = 'source')) AS position
       FROM diverged_row WHERE table_name = 'database_history' GROUP BY 1 HAVING bool_or(operation = 'accepted')
 )

@@ -14,6 +14,7 @@ from psycopg.types.json import Jsonb
 from objstore_core.base.db.conninfo import Connection
 from objstore_core.base.wording import counted
 from storage_nodes.formats.shard_name import NUMBERS_OF_A_YEAR
+from storage_nodes.journal.files import ENOUGH
 from storage_nodes.journal.rebuild.directories import Directory
 from storage_nodes.journal.rebuild.history import History
 from storage_nodes.node.history_mark import Mark
@@ -33,13 +34,13 @@ _PRESENT = """
 DELETE FROM drive_coverage WHERE drive_id IN (SELECT id FROM drive WHERE uuid = ANY (%s))
 """
 # The drives of a node share its fate, so those that are here speak for the others. That does not
-# hold if the journal has a gap, whose files may be on any absent drive.
+# hold if journal files are missing, which may be on any absent drive.
 _ABSENT = """
 INSERT INTO drive_coverage AS known (drive_id, state, journal_number)
 SELECT id, 'unverified', %(number)s FROM drive d
  WHERE state <> 'removed'
    AND NOT EXISTS (SELECT FROM drive s WHERE s.node_id = d.node_id AND s.uuid = ANY (%(present)s)
-                                         AND (s.id = d.id OR NOT %(has_gap)s))
+                                         AND (s.id = d.id OR NOT %(lacks_files)s))
 ON CONFLICT (drive_id) DO UPDATE SET state = 'unverified', history = NULL,
     journal_number = excluded.journal_number
  WHERE known.state = 'covered'
@@ -70,9 +71,12 @@ _CURRENT_POSITION = "SELECT coalesce(max(position), 0) FROM database_history WHE
 # How far the database really has a history whose position is higher; see `versions_contested.sql`.
 _RECORD_ACCEPTED = """
 INSERT INTO diverged_row (history, table_name, key, operation, digests)
-SELECT id, 'database_history', jsonb_build_array(%s::uuid), 'accepted',
-       jsonb_build_array(%s::bigint)
-  FROM database_history WHERE is_current
+VALUES (%s, 'database_history', jsonb_build_array(%s::uuid), 'accepted', to_jsonb(%s::bigint))
+"""
+# The other rows say what their recovery has changed, and this one must not count as such a record.
+_NO_RECOVERY = UUID(int=0)
+_ABSENT_IN_USE = """
+SELECT count(*) FROM drive WHERE state NOT IN ('gone', 'removed') AND uuid <> ALL (%s)
 """
 _SKIP_DRIVE_IDS = """
 SELECT setval(pg_get_serial_sequence('drive', 'id'),
@@ -114,6 +118,16 @@ def missing_journal(
     ]
 
 
+def lacks_journal_files(
+    connection: Connection, directories: Sequence[Directory], journal: History | None
+) -> bool:
+    """Whether the journal has a gap, or ends early while absent drives may have the only copies."""
+    if journal and journal.gaps:
+        return True
+    [(absent,)] = connection.execute(_ABSENT_IN_USE, [[one.drive for one in directories]])
+    return absent >= ENOUGH and bool(missing_journal(connection, directories, journal))
+
+
 def begin_history(
     connection: Connection,
     directories: Sequence[Directory],
@@ -121,6 +135,7 @@ def begin_history(
     journal: History | None = None,
     *,
     left_ahead: Sequence[Directory] = (),
+    lacks_files: bool = False,
 ) -> list[str]:
     """Accept what the drives hold, except for those `left_ahead`. Returns notes for the report.
 
@@ -130,11 +145,13 @@ def begin_history(
     contained = _contained(connection, accepted, journal)
     for mark in uncovered(connection, accepted).values():
         connection.execute(_ACCEPT, (mark.history, mark.position))
+    for history, position in connection.execute(_POSITIONS).fetchall():
+        if contained[history] < position:
+            connection.execute(_RECORD_ACCEPTED, (_NO_RECOVERY, history, contained[history]))
     present = [one.drive for one in directories]
     connection.execute(_PRESENT, [[one.drive for one in accepted]])
     number = _last_known_file(connection, directories, journal)
-    has_gap = bool(journal and journal.before_gap)
-    connection.execute(_ABSENT, {"number": number, "present": present, "has_gap": has_gap})
+    connection.execute(_ABSENT, {"number": number, "present": present, "lacks_files": lacks_files})
     connection.execute(_EXAMINE_AGAIN, [present])
     connection.execute(_LEFT_AHEAD, [[one.drive for one in left_ahead]])
     connection.execute(_RETIRE_DEAD)
@@ -147,9 +164,6 @@ def begin_history(
     [(in_doubt,)] = connection.execute(_IN_DOUBT)
     if not in_doubt:
         return []
-    for history, position in connection.execute(_POSITIONS).fetchall():
-        if contained.get(history, position) < position:
-            connection.execute(_RECORD_ACCEPTED, (history, contained[history]))
     connection.execute(_SKIP_DRIVE_IDS, [_DRIVE_ID_MARGIN])
     return [
         f"{counted(in_doubt, 'drive')} may have newer data. Nothing is collected until"
@@ -176,7 +190,8 @@ def _last_known_file(
     """The number up to which no journal file of a returning drive can have news."""
     number = max((name.number for one in directories for name in one.journal()), default=0)
     if journal and journal.before_gap:
-        # A returning drive is searched for a year of numbers, which must include newer files too.
-        number = max(journal.before_gap.name.number, number - NUMBERS_OF_A_YEAR // 2)
+        # A repeated round uses its number again. A returning drive is searched for a year of
+        # numbers, which must include the newest files too.
+        number = max(journal.before_gap.name.number - 1, number - NUMBERS_OF_A_YEAR // 2)
     own = [row[0] for row in connection.execute("SELECT number FROM journal_state")]
     return max([number, *own])

@@ -89,11 +89,13 @@ def rebuild(
     if made := keep_cluster(config().nodes.key_file, report.cluster):
         report.notes.append(made)
     with conninfo.connect(replace(config().database, url=url), "objstore rebuild") as connection:
-        _fill(
+        lacks_files = _fill(
             connection, told, found, report, accept_gaps, progress, None if refused else held_since
         )
         progress("saving the database")
-        report.notes += new_history.begin_history(connection, found, "rebuild", told)
+        report.notes += new_history.begin_history(
+            connection, found, "rebuild", told, lacks_files=lacks_files
+        )
         for finish in finishers:
             finish(connection, told, report)
         connection.execute("SELECT repeat_recovered_deletes()")
@@ -124,7 +126,9 @@ def _fill(
     accept_gaps: bool,
     progress: Callable[[str], None],
     held_since: datetime | None,
-) -> None:
+) -> bool:
+    """Returns whether absent drives may have files that the journal lacks."""
+
     def leave_out_uncopied() -> None:
         if held_since:
             directories.survey(found)
@@ -139,6 +143,7 @@ def _fill(
     new_history.record_position(connection, told)
     report.gaps += new_history.missing_journal(connection, found, told)
     refuse_gaps(report.gaps, accept_gaps)
+    lacks_files = new_history.lacks_journal_files(connection, found, told)
     connection.execute(_SEED_CLOCK, [report.reached])
     pauses.restore(connection, report)
     progress("comparing the segments with the drives")
@@ -147,6 +152,7 @@ def _fill(
     reconciler = Reconciler(connection, found, report)
     reconciler.run(datetime.fromisoformat(str(told.about["at"])))
     tables.raise_epochs(connection, reconciler.newest_epoch)
+    return lacks_files
 
 
 def _secrets(connection: psycopg.Connection[tuple[Any, ...]]) -> str:

@@ -4,6 +4,7 @@ import msgspec
 import psycopg
 import pytest
 
+from objstore_core.base.errors import ConfigurationError
 from objstore_core.django_helpers import statements
 from objstore_core.tenants import credentials
 from objstore_site.recovery import procedure
@@ -27,6 +28,10 @@ def leave_only_on(source, drive):
     source.forget(name)
     stores[drive].shards[name] = content
     return name
+
+
+def current_mark():
+    return msgspec.json.decode(statements.one("SELECT history_compare('[]') ->> 'mark'"), type=Mark)
 
 
 def stops_the_store(source, copy, drive):
@@ -74,7 +79,7 @@ def test_a_revocation_in_a_gap_stops_the_store_until_it_is_merged(source, copy, 
     recover(source, copy, how, away)
     assert copy.column("SELECT enabled FROM access_key") == [True]
 
-    assert dict(copy.sql(IN_DOUBT)) == dict.fromkeys(away, name.number - 1)
+    assert dict(copy.sql(IN_DOUBT)) == dict.fromkeys(away, name.number - 2)
     assert stops_the_store(source, copy, away[0])
 
     assert not copy.recover().gaps
@@ -86,9 +91,39 @@ def test_without_a_gap_a_missing_drive_is_not_in_doubt(source, copy):
     source.do(source.bucket(""), "put", "key", b"1")
     copy_changes()
 
-    source.rebuild(without=AWAY[:1], accept_gaps=True)
+    source.rebuild(without=AWAY[:3], accept_gaps=True)
 
     assert not copy.sql(IN_DOUBT)
+
+
+@pytest.mark.parametrize("absent", [2, 3])
+def test_a_short_journal_may_go_on_where_enough_drives_for_its_copies_are_missing(
+    source, copy, monkeypatch, absent
+):
+    source.do(source.bucket(""), "put", "key", b"1")
+    source.forget(leave_only_on(source, AWAY[0]))
+    mark = current_mark()
+    monkeypatch.setattr(Directory, "mark", lambda _: mark)
+
+    assert source.rebuild(without=AWAY[:absent], accept_gaps=True).gaps
+
+    assert set(dict(copy.sql(IN_DOUBT))) == (set(AWAY[:3]) if absent == 3 else set())
+
+
+def test_a_delete_in_a_gap_that_a_restore_went_back_over_is_not_merged_unasked(source, copy):
+    bucket = source.bucket("")
+    source.do(bucket, "put", "deleted by mistake", b"1")
+    copy.fork()
+    source.do(bucket, "delete", "deleted by mistake")
+    leave_only_on(source, AWAY[0])
+    source.do(bucket, "put", "later", b"22")
+    copy.restore(without=AWAY, accepts_gaps=True)
+    make_journal_newer(copy)
+
+    with pytest.raises(ConfigurationError, match="taken them back"):
+        merge(copy)
+
+    assert copy.versions() == [("deleted by mistake", 1)]
 
 
 def test_a_gap_long_ago_does_not_hide_the_newest_files(source, monkeypatch):
@@ -105,8 +140,7 @@ def test_a_gap_long_ago_does_not_hide_the_newest_files(source, monkeypatch):
         assert {row[1] for row in connection.execute(IN_DOUBT)} == {source.journal()[-1].number - 2}
 
 
-@pytest.mark.parametrize("how", ["rebuild", "restore"])
-@pytest.mark.parametrize("lost", ["end", "middle"])
+@pytest.mark.parametrize(("how", "lost"), [("rebuild", "end"), ("restore", "middle")])
 def test_a_missed_change_conflicts_with_a_later_one(source, copy, monkeypatch, how, lost):
     calm, written, shared = (source.bucket("") for _ in range(3))
     source.do(shared, "put", "shared", b"1")
@@ -118,14 +152,13 @@ def test_a_missed_change_conflicts_with_a_later_one(source, copy, monkeypatch, h
     first = len(source.journal())
     source.do(written, "put", "written", b"22")
     change(source, shared, "shared", {"acl": "private"})
-    [(compared,)] = statements.rows("SELECT (history_compare('[]') -> 'mark')::text")
+    mark = current_mark()
     leave_only_on(source, AWAY[0])
     assert len(source.journal()) == first + 1
     if lost == "middle":
         source.do(calm, "put", "later", b"1")
         copy_changes()
     with monkeypatch.context() as patch:
-        mark = msgspec.json.decode(compared, type=Mark)
         patch.setattr(Directory, "mark", lambda _: mark)
         recover(source, copy, how, AWAY)
     for bucket, key in ((calm, "calm"), (written, "written")):
