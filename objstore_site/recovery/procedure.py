@@ -215,7 +215,9 @@ def _take_in(connection: Connection, journal: History, plan: Plan, result: Resul
         if plan.cause == AUTOMATIC and connection.execute(_MAY_HAVE_GONE_BACK).rowcount:
             raise ConfigurationError(
                 "A drive has changes from before the last restore, which may have taken them back"
-                " on purpose. Nothing was changed. --discard leaves them out."
+                " on purpose. Nothing was changed. Without an option, `objstore reconcile` applies"
+                " them, including deletes. --discard leaves them out, including revocations and"
+                " locks."
             )
         if plan.goes_back:
             result.protected = protection.keep(stage, keeps_access=not plan.restores_access)

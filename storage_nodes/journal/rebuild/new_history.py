@@ -146,7 +146,7 @@ def begin_history(
     for mark in uncovered(connection, accepted).values():
         connection.execute(_ACCEPT, (mark.history, mark.position))
     for history, position in connection.execute(_POSITIONS).fetchall():
-        if contained[history] < position:
+        if contained.get(history, position) < position:
             connection.execute(_RECORD_ACCEPTED, (_NO_RECOVERY, history, contained[history]))
     present = [one.drive for one in directories]
     connection.execute(_PRESENT, [[one.drive for one in accepted]])
