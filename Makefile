@@ -16,13 +16,13 @@ PYTEST_WORKERS ?= 3
 # Tests run shuffled, the same way each time: what passed here is what passes elsewhere. Other numbers try other orders.
 TEST_SEED ?= 20261121
 PYTEST_FLAGS ?= -rfEs -n $(PYTEST_WORKERS) --dist loadfile --no-loadscope-reorder --timeout 300 --randomly-seed $(TEST_SEED)
-# TESTS=PATH runs all tests below PATH, whichever of the two suites they belong to (see tests/system.txt).
+# TESTS=PATH runs all tests below PATH, whichever suite they belong to (see tests/system.txt and tests/slow.txt).
 TESTS ?=
 SELECT = $(or $(TESTS),--suite $(1) tests)
 PYTEST = $(PYTHON) -m pytest $(PYTEST_FLAGS) --timings build/timings/$@.jsonl $(ARGS)
 COVERAGE := $(PYTHON) -m coverage
 
-.PHONY: help venv venv-dev run run-regions run-cluster venv-test servers test test-system test-quick test-extended coverage lint types docs docs-serve format bench soak dist publish chaos damage-sweep host-campaign life-campaign release-check cluster-test deploy-check pythons-test image-test compose-test systemd-test helm-test clients conformance swift-conformance fuzz lock clean
+.PHONY: help venv venv-dev run run-regions run-cluster venv-test servers test test-system test-slow test-quick test-extended coverage lint types docs docs-serve format bench soak dist publish chaos damage-sweep host-campaign life-campaign release-check cluster-test deploy-check pythons-test image-test compose-test systemd-test helm-test clients conformance swift-conformance fuzz lock clean
 
 help: ## List these commands
 	@awk 'BEGIN {FS = ":.*## "} /^[a-z-]+:.*## / {printf "  make %-14s %s\n", $$1, $$2}' $(MAKEFILE_LIST)
@@ -89,15 +89,19 @@ test-system: venv-test ## Run the other tests of CI: clusters, faults, upgrades,
 	@$(COMPILE)
 	$(PYTEST) $(call SELECT,system)
 
+test-slow: venv-test ## Run the files that CI has no time for: large matrices, rare scenarios and further whole stores
+	@$(COMPILE)
+	$(PYTEST) $(call SELECT,slow)
+
 # Measuring slows every process down, hence the longer timeout. A failed test fails the target, but after the report.
 MEASURE = $(COVERAGE) run -m pytest $(PYTEST_FLAGS) --timeout 900 --junitxml build/coverage/$(1).xml $(call SELECT,$(1))
 
-coverage: venv-test ## Run `test` and `test-system`, and report line and branch coverage by package
+coverage: venv-test ## Run `test`, `test-system` and `test-slow`, and report line and branch coverage by package
 	@$(COMPILE)
 	@rm -rf build/coverage
 	status=0; \
 	$(call MEASURE,main) || status=$$?; \
-	$(if $(TESTS),,$(call MEASURE,system) || status=$$?;) \
+	$(if $(TESTS),,$(call MEASURE,system) || status=$$?; $(call MEASURE,slow) || status=$$?;) \
 	$(COVERAGE) combine --quiet && $(PYTHON) -m tests.support.coverage_report && exit $$status
 
 test-quick: servers ## A part of `test`: the architecture, the lower layers and the S3 protocol, without a live store
@@ -105,7 +109,7 @@ test-quick: servers ## A part of `test`: the architecture, the lower layers and 
 	$(PYTHON) -m pytest $(PYTEST_FLAGS) -m "not (chaos or clients or cluster or extended)" --suite main tests \
 		$(addprefix --ignore tests/,smoke objstore_site objstore_features objstore_api/s3/live objstore_api/rest objstore_api/swift objstore_api/graphql objstore_api/dashboard)
 
-test-extended: venv-test ## What CI leaves out: slow variants of the whole-store tests, and the manual's slower examples
+test-extended: venv-test ## Run the slow variants of the whole-store tests, and the manual's slower examples
 	@$(COMPILE)
 	$(PYTEST) -m extended $(or $(TESTS),tests)
 

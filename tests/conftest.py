@@ -34,7 +34,7 @@ def pytest_addoption(parser: pytest.Parser) -> None:
     parser.addoption(
         "--suite",
         choices=suites.SUITES,
-        help="collect only the tests of `make test` (main) or of `make test-system` (system)",
+        help="collect only the tests of `make test` (main), `make test-system` or `make test-slow`",
     )
     parser.addoption(
         "--timings",

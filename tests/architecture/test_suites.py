@@ -15,11 +15,15 @@ MAIN = [file for file in FILES if suites.suite_of(file) == "main"]
 def test_every_listed_path_holds_tests():
     stale = [
         entry
-        for entry in suites.SYSTEM_PATHS
+        for entry, _ in suites.LISTED
         if not any(PurePosixPath(file).is_relative_to(entry) for file in FILES)
     ]
 
     assert stale == []
+
+
+def test_no_path_is_listed_twice():
+    assert len(dict(suites.LISTED)) == len(suites.LISTED)
 
 
 def test_every_file_is_collected_by_exactly_one_suite():

@@ -14,7 +14,7 @@ from tests.support.repository import REPOSITORY
 
 CELLS = "objstore_features/namespace/cells"
 # Each part takes the paths below tests/ that match its patterns and that no earlier part took.
-# One more part runs the rest of the suite, so a new test needs no entry here.
+# One more part runs the rest of each suite, so a new test needs no entry here.
 SYSTEM = {
     "upgrades": ["cluster/test_*upgrade*.py", "objstore_site/management/test_upgrades.py"],
     "upgrades-postgres": ["objstore_site/failover/servers/test_major_upgrade.py"],
@@ -98,8 +98,8 @@ def pytest_parts() -> list[Part]:
     """Return the parts that together run every pytest test."""
     return [
         Part("main", ["make", "test"]),
-        *_split("system", SYSTEM, "--suite=system"),
-        *_split("extended", EXTENDED),
+        *_split("system", SYSTEM, {"system": ["--suite=system"], "slow": ["--suite=slow"]}),
+        *_split("extended", EXTENDED, {"extended": []}),
         Part("clients", ["make", "venv-test", "clients"]),
         Part("pythons", ["make", "pythons-test"]),
         Part("deploy", ["make", "deploy-check"]),
@@ -128,7 +128,9 @@ def _chaos_cases() -> list[str]:
     return [line.split()[0] for line in listing.splitlines()]
 
 
-def _split(suite: str, groups: Mapping[str, list[str]], *options: str) -> Iterator[Part]:
+def _split(
+    suite: str, groups: Mapping[str, list[str]], rests: Mapping[str, list[str]]
+) -> Iterator[Part]:
     def part(name: str, arguments: list[str]) -> Part:
         return Part(name, ["make", f"test-{suite}", f"TESTS={' '.join(arguments)}"])
 
@@ -140,4 +142,6 @@ def _split(suite: str, groups: Mapping[str, list[str]], *options: str) -> Iterat
             raise ValueError(f"The patterns of the part {name} match no test file.")
         taken |= paths
         yield part(name, sorted(paths))
-    yield part(f"{suite}-rest", ["tests", *options, *(f"--ignore={one}" for one in sorted(taken))])
+    ignored = [f"--ignore={one}" for one in sorted(taken)]
+    for name, options in rests.items():
+        yield part(f"{name}-rest", ["tests", *options, *ignored])

@@ -26,8 +26,8 @@ def below(paths):
     return {file for file in FILES | FUTURE_FILES if f"{file}/".startswith(prefixes)}
 
 
-def in_system_suite(files):
-    return {file for file in files if suites.suite_of(file) == "system"}
+def outside_make_test(files):
+    return {file for file in files if suites.suite_of(file) != "main"}
 
 
 def marked(pattern):
@@ -41,12 +41,13 @@ def selections(target):
         if target in part.command:
             arguments = part.command[-1].removeprefix("TESTS=")
             files = below(arguments.split()) - below(re.findall(r"--ignore=(\S+)", arguments))
-            selected[part.name] = in_system_suite(files) if "--suite=system" in arguments else files
+            wanted = re.findall(r"--suite=(\w+)", arguments) or suites.SUITES
+            selected[part.name] = {file for file in files if suites.suite_of(file) in wanted}
     return selected
 
 
 @pytest.mark.parametrize(
-    ("target", "expected"), [("test-system", in_system_suite), ("test-extended", set)]
+    ("target", "expected"), [("test-system", outside_make_test), ("test-extended", set)]
 )
 def test_every_file_is_in_exactly_one_part(target, expected):
     selected = [file for files in selections(target).values() for file in files]

@@ -1,29 +1,29 @@
-"""Which tests belong to `make test` and which to `make test-system`.
+"""Which tests belong to `make test`, `make test-system` and `make test-slow`.
 
-A test is a system test if its file, or a directory above it, is listed in tests/system.txt.
-The rule goes by path, so that neither target imports the other's modules.
+tests/system.txt and tests/slow.txt list files and directories, and the longest match decides.
+The rule goes by path, so that no target imports another's modules.
 """
 
 from pathlib import PurePosixPath
 
 from tests.support.repository import REPOSITORY
 
-SUITES = ("main", "system")
-SYSTEM_PATHS = tuple(
-    PurePosixPath(line)
-    for line in (REPOSITORY / "tests" / "system.txt").read_text().splitlines()
+SUITES = ("main", "system", "slow")
+LISTED = [
+    (PurePosixPath(line), suite)
+    for suite in SUITES[1:]
+    for line in (REPOSITORY / "tests" / f"{suite}.txt").read_text().splitlines()
     if line and not line.startswith("#")
-)
-_PREFIXES = tuple(f"{path}/" for path in SYSTEM_PATHS)
+]
+_PREFIXES = sorted(((f"{path}/", suite) for path, suite in LISTED), reverse=True)
 
 
 def suite_of(path: str) -> str:
     """The suite of a file, given relative to the repository."""
-    return "system" if f"{path}/".startswith(_PREFIXES) else "main"
+    return next((suite for prefix, suite in _PREFIXES if f"{path}/".startswith(prefix)), "main")
 
 
 def may_hold(path: str, suite: str) -> bool:
     """Whether a file or directory can have tests of this suite."""
-    if suite == "system" and (path == "." or any(one.startswith(f"{path}/") for one in _PREFIXES)):
-        return True
-    return suite_of(path) == suite
+    below = {owner for prefix, owner in _PREFIXES if prefix.startswith(f"{path}/")}
+    return path == "." or suite in below or suite_of(path) == suite
