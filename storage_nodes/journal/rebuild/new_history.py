@@ -122,7 +122,7 @@ def lacks_journal_files(
     connection: Connection, directories: Sequence[Directory], journal: History | None
 ) -> bool:
     """Whether the journal has a gap, or ends early while absent drives may have the only copies."""
-    if journal and journal.gaps:
+    if journal and journal.before_gap:
         return True
     [(absent,)] = connection.execute(_ABSENT_IN_USE, [[one.drive for one in directories]])
     return absent >= ENOUGH and bool(missing_journal(connection, directories, journal))

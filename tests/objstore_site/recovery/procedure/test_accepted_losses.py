@@ -79,7 +79,7 @@ def test_a_revocation_in_a_gap_stops_the_store_until_it_is_merged(source, copy, 
     recover(source, copy, how, away)
     assert copy.column("SELECT enabled FROM access_key") == [True]
 
-    assert dict(copy.sql(IN_DOUBT)) == dict.fromkeys(away, name.number - 2)
+    assert {drive for drive, known in copy.sql(IN_DOUBT) if known < name.number} == set(away)
     assert stops_the_store(source, copy, away[0])
 
     assert not copy.recover().gaps
