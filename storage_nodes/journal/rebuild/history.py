@@ -80,10 +80,10 @@ class History:
     segments: list[File]
     gaps: list[str] = field(default_factory=list)
     damaged: list[str] = field(default_factory=list)
-    # The last file before the first gap; None if there are no gaps.
-    before_gap: File | None = None
     # Filled by reading.
     about: dict[str, object] = field(default_factory=dict)
+    # The last file before the first gap; None if there are no gaps.
+    before_gap: File | None = None
 
     @property
     def lineage(self) -> UUID:
