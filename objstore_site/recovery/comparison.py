@@ -7,9 +7,11 @@ from __future__ import annotations
 
 from collections.abc import Sequence
 from contextlib import suppress
+from uuid import UUID
 
 from objstore_core.base.db.conninfo import Connection
 from objstore_core.base.io import strict_paths
+from storage_nodes.cluster.marking import is_unknown
 from storage_nodes.formats.shard_name import ShardName
 from storage_nodes.journal.format import Place
 from storage_nodes.journal.rebuild import history, new_history
@@ -18,6 +20,10 @@ from storage_nodes.policy import policy
 
 _SAMPLED_SEGMENTS = 500
 _STATE = "SELECT lineage, number, xid::text::bigint, id FROM journal_state"
+_IN_DOUBT = """
+SELECT d.uuid, c.journal_number FROM drive_coverage c JOIN drive d ON d.id = c.drive_id
+ WHERE c.state <> 'covered' AND c.journal_number IS NOT NULL
+"""
 _HAS_CHANGE = "SELECT FROM change WHERE (xid, id) = (%s::text::xid8, %s)"
 _LAST_FILE = """
 SELECT p.last_number, p.drives FROM journal_placement p, journal_state s
@@ -56,7 +62,7 @@ def is_database_empty(connection: Connection) -> bool:
 
 def drives_have_more(connection: Connection, directories: Sequence[Directory]) -> bool:
     """Whether a drive was written by a database that had more than this one."""
-    if new_history.uncovered(connection, directories):
+    if new_history.uncovered(connection, directories) or missed_journals(connection, directories):
         return True
     if (state := connection.execute(_STATE).fetchone()) is None:
         return False
@@ -70,6 +76,20 @@ def drives_have_more(connection: Connection, directories: Sequence[Directory]) -
     # A kill between writing a file and recording it leaves the journal ahead of the cursor.
     is_further = journal.lineage == lineage and journal.last > Place(*reached)
     return is_further and not connection.execute(_HAS_CHANGE, journal.last).rowcount
+
+
+def missed_journals(
+    connection: Connection, directories: Sequence[Directory]
+) -> dict[Directory, UUID]:
+    """The drives that have journal files which a recovery went ahead without, and their lineage."""
+    known: dict[UUID, int] = dict(connection.execute(_IN_DOUBT).fetchall())
+    found = {}
+    for directory in directories:
+        if directory.drive in known:
+            files = history.lineages(directory)
+            if newer := [name for name in files if is_unknown(name, known[directory.drive])]:
+                found[directory] = files[max(newer)]
+    return found
 
 
 def database_has_more(connection: Connection, directories: Sequence[Directory]) -> bool:

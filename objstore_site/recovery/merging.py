@@ -200,7 +200,8 @@ def _merge_table(stage: Staged, table: str) -> list[str]:
         touched=f"{touched} AND NOT {has_base}",
         changed_there=changed_there,
     )
-    rows = [row for (row,) in (stage.run(both, ignored, ignored) if table != "audit" else [])]
+    is_log = table in ("audit", "daily_traffic")
+    rows = [] if is_log else [row for (row,) in stage.run(both, ignored, ignored)]
     if table == "bucket_document":
         half_deleted = _HALF_DELETED.format(
             touched=touched, inserted=inserted, deleted=deleted, changed_there=changed_there

@@ -24,7 +24,6 @@ from objstore_features.backup import reconcile
 from objstore_site.recovery import closing, comparison, divergence, merging, protection
 from objstore_site.recovery.staging import Staged, staged
 from objstore_site.schema import functions, newer_release
-from storage_nodes.cluster.marking import is_unknown
 from storage_nodes.journal.format import Place
 from storage_nodes.journal.rebuild import history, new_history
 from storage_nodes.journal.rebuild.directories import Directory
@@ -43,10 +42,6 @@ SET LOCAL statement_timeout = 0; SET LOCAL idle_in_transaction_session_timeout =
 SET LOCAL timezone = 'UTC'; SET LOCAL objstore.namespace_copy = 'on'
 """
 _JOURNAL_STATE = "SELECT lineage, number, xid::text::bigint, id FROM journal_state"
-_IN_DOUBT = """
-SELECT d.uuid, c.journal_number FROM drive_coverage c JOIN drive d ON d.id = c.drive_id
- WHERE c.state <> 'covered' AND c.journal_number IS NOT NULL
-"""
 # An operator's recovery that the journal predates, and has no whole record of what it took back.
 _MAY_HAVE_GONE_BACK = """
 SELECT FROM database_history o WHERE number > 0 AND cause IN ('restore', 'reconcile')
@@ -259,13 +254,8 @@ def _ahead(
     ahead = {
         one: mark.lineage for one, mark in new_history.uncovered(connection, directories).items()
     }
-    known: dict[UUID, int] = dict(connection.execute(_IN_DOUBT).fetchall())
-    for directory in directories:
-        if directory.drive in known and not ahead.get(directory):
-            files = history.lineages(directory)
-            if newer := [name for name in files if is_unknown(name, known[directory.drive])]:
-                ahead[directory] = files[max(newer)]
-    return ahead
+    others = [one for one in directories if not ahead.get(one)]
+    return ahead | comparison.missed_journals(connection, others)
 
 
 def _of_other_histories(

@@ -62,7 +62,7 @@ class Hold:
         if self.ahead:
             return "Run `objstore reconcile` to take that data in."
         if self.unverified:
-            return "Start the missing hosts, or remove them or their drives if they are lost."
+            return "Bring the missing hosts or drives back, or remove them if they are lost."
         if self.awaited_members:
             host = self.awaited_members[0]
             return (

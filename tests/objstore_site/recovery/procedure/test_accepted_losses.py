@@ -7,14 +7,15 @@ import pytest
 from objstore_core.base.errors import ConfigurationError
 from objstore_core.django_helpers import statements
 from objstore_core.tenants import credentials
-from objstore_site.recovery import procedure
+from objstore_site.recovery import comparison, procedure
 from storage_nodes.journal.rebuild import new_history
-from storage_nodes.journal.rebuild.directories import Directory
+from storage_nodes.journal.rebuild.directories import Directory, open_all
 from storage_nodes.node.history_mark import Mark
 from tests.objstore_site.recovery.procedure.test_closing import merge
 from tests.objstore_site.recovery.procedure.test_merging import change
 from tests.objstore_site.recovery.procedure.test_repeated import AWAY, make_journal_newer
 from tests.support.journals import copy_changes
+from tests.support.rebuilding import spill
 from workers.handlers.journaling import returned_drive
 
 IN_DOUBT = "SELECT drive_id, journal_number FROM drive_coverage WHERE state = 'unverified'"
@@ -44,6 +45,16 @@ def stops_the_store(source, copy, drive):
                 next(steps)
         except StopIteration as end:
             return end.value
+
+
+def start_merges(source, away=()):
+    paths = spill(source.storage, source.below / f"start-without-{len(away)}")
+    directories, _ = open_all([path for drive, path in paths.items() if drive not in away])
+    with psycopg.connect(source.target) as connection:
+        connection.execute("UPDATE journal_state SET number = 1 << 25")
+        differs = comparison.drives_have_more(connection, directories)
+        connection.rollback()
+    return differs
 
 
 def recover(source, copy, how, away):
@@ -81,8 +92,9 @@ def test_a_revocation_in_a_gap_stops_the_store_until_it_is_merged(source, copy, 
 
     assert {drive for drive, known in copy.sql(IN_DOUBT) if known < name.number} == set(away)
     assert stops_the_store(source, copy, away[0])
+    assert (start_merges(source, away), start_merges(source)) == (False, True)
 
-    assert not copy.recover().gaps
+    assert not copy.recover(cause=procedure.AUTOMATIC).gaps
     assert copy.column("SELECT enabled FROM access_key") == [False]
     assert not copy.sql(IN_DOUBT)
 
