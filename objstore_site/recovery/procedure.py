@@ -263,7 +263,7 @@ def _of_other_histories(
 ) -> list[Directory]:
     """The drives that are ahead with a journal that was not merged in this run, but can be."""
     done = {merged and merged.lineage, *(row[0] for row in connection.execute(_JOURNAL_STATE))}
-    marks = new_history.uncovered(connection, directories)
-    lineages = {mark.lineage for mark in marks.values()} - done
+    ahead = _ahead(connection, directories)
+    lineages = set(ahead.values()) - done
     readable = {one for one in lineages if one and history.find(directories, lineage=one)}
-    return [directory for directory, mark in marks.items() if mark.lineage in readable]
+    return [directory for directory, lineage in ahead.items() if lineage in readable]

@@ -99,6 +99,24 @@ def test_a_revocation_in_a_gap_stops_the_store_until_it_is_merged(source, copy, 
     assert not copy.sql(IN_DOUBT)
 
 
+def test_a_recovery_that_does_not_take_the_gap_in_leaves_its_drive_ahead(source, copy, monkeypatch):
+    bucket = source.bucket("")
+    copy_changes()
+    credentials.disable(bucket.access_key)
+    leave_only_on(source, AWAY[0])
+    source.do(bucket, "put", "later", b"1")
+    copy_changes()
+    recover(source, copy, "rebuild", AWAY[:1])
+    with monkeypatch.context() as patch:
+        patch.setattr(procedure, "_choose", lambda *_: None)  # as if another journal came first
+        copy.recover()
+    assert copy.column("SELECT history_is_outdated()") == [True]
+
+    copy.recover()
+
+    assert copy.sql("SELECT enabled, history_is_in_doubt() FROM access_key") == [(False, False)]
+
+
 def test_without_a_gap_a_missing_drive_is_not_in_doubt(source, copy):
     source.do(source.bucket(""), "put", "key", b"1")
     copy_changes()
