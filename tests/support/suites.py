@@ -4,6 +4,7 @@ tests/system.txt and tests/slow.txt list files and directories, and the longest 
 The rule goes by path, so that no target imports another's modules.
 """
 
+from functools import cache
 from pathlib import PurePosixPath
 
 from tests.support.repository import REPOSITORY
@@ -23,6 +24,7 @@ def suite_of(path: str) -> str:
     return next((suite for prefix, suite in _PREFIXES if f"{path}/".startswith(prefix)), "main")
 
 
+@cache
 def may_hold(path: str, suite: str) -> bool:
     """Whether a file or directory can have tests of this suite."""
     below = {owner for prefix, owner in _PREFIXES if prefix.startswith(f"{path}/")}
