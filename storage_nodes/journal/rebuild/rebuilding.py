@@ -63,18 +63,8 @@ def rebuild(
     """
     report = Report()
     started = monotonic()
-    found, refused = directories.open_all(paths)
-    for node in dict.fromkeys(nodes):
-        found += RemoteHost(node, keyfile.load(config().nodes.key_file).secret).directories()
-    if len({one.cluster for one in found}) > 1:
-        raise ConfigurationError("The hosts' drives belong to different clusters.")
-    report.directories_refused = [f"{path}: {why}" for path, why in refused.items()]
-    if not found:
-        raise ConfigurationError(
-            "No drive was found: "
-            + ("; ".join(report.directories_refused) or "no paths were given")
-        )
-    report.cluster, report.drives_found = str(found[0].cluster), len(found)
+    found = _open_drives(paths, nodes, report)
+    held_since = None if report.directories_refused else held_since
     told = history.find(found)
     if told is None:
         raise ConfigurationError(
@@ -89,9 +79,7 @@ def rebuild(
     if made := keep_cluster(config().nodes.key_file, report.cluster):
         report.notes.append(made)
     with conninfo.connect(replace(config().database, url=url), "objstore rebuild") as connection:
-        lacks_files = _fill(
-            connection, told, found, report, accept_gaps, progress, None if refused else held_since
-        )
+        lacks_files = _fill(connection, told, found, report, accept_gaps, progress, held_since)
         progress("saving the database")
         report.notes += new_history.begin_history(
             connection, found, "rebuild", told, lacks_files=lacks_files
@@ -107,6 +95,25 @@ def rebuild(
     report.seconds = round(monotonic() - started, 3)
     report.objects_per_s = round(report.rows["version"] / max(report.seconds, 0.001), 1)
     return report.shortened()
+
+
+def _open_drives(
+    paths: Sequence[Path], nodes: Sequence[str], report: Report
+) -> list[directories.Directory]:
+    """Raises `ConfigurationError` unless there are some, all of one cluster."""
+    found, refused = directories.open_all(paths)
+    for node in dict.fromkeys(nodes):
+        found += RemoteHost(node, keyfile.load(config().nodes.key_file).secret).directories()
+    if len({one.cluster for one in found}) > 1:
+        raise ConfigurationError("The hosts' drives belong to different clusters.")
+    report.directories_refused = [f"{path}: {why}" for path, why in refused.items()]
+    if not found:
+        raise ConfigurationError(
+            "No drive was found: "
+            + ("; ".join(report.directories_refused) or "no paths were given")
+        )
+    report.cluster, report.drives_found = str(found[0].cluster), len(found)
+    return found
 
 
 def refuse_gaps(gaps: Sequence[str], are_accepted: bool) -> None:
