@@ -12,8 +12,11 @@ from objstore_core.django_helpers import statements
 from storage_nodes.cluster.marking import is_unknown
 from storage_nodes.formats.shard_name import JournalName
 from storage_nodes.journal.access_tables import DOCUMENT_KINDS, IDENTITIES
+from storage_nodes.journal.folder import JournalFolder
 from storage_nodes.journal.format import HEADER_SIZE, Decoder, Entry, parse_header
 from storage_nodes.stores.base import ShardStore
+
+type Source = ShardStore | JournalFolder
 
 _PIECE = 4 << 20
 # A new row of these can bring a `Deny`, or require a code. One of the other tables only grants.
@@ -42,7 +45,7 @@ SELECT EXISTS (SELECT FROM account_user u WHERE id = %s AND NOT EXISTS (
 """
 
 
-async def unknown_files(store: ShardStore, known: int) -> list[JournalName]:
+async def unknown_files(store: Source, known: int) -> list[JournalName]:
     """In order. `known` is the number of the last file that the recovery had."""
     return sorted([name async for name in store.journal_names() if is_unknown(name, known)])
 
@@ -53,7 +56,7 @@ def are_trimmed(unknown: Sequence[JournalName], known: int) -> bool:
     return len(snapshots) > 1 and unknown[0].number > known + 1
 
 
-async def entries_of(store: ShardStore, name: JournalName) -> list[Entry] | None:
+async def entries_of(store: Source, name: JournalName) -> list[Entry] | None:
     """None if the file is damaged or has disappeared."""
     found: list[Entry] = []
     try:
@@ -71,7 +74,7 @@ async def entries_of(store: ShardStore, name: JournalName) -> list[Entry] | None
     return found
 
 
-async def lineage_of(store: ShardStore, name: JournalName) -> UUID | None:
+async def lineage_of(store: Source, name: JournalName) -> UUID | None:
     """None if the header is damaged or the file has disappeared."""
     try:
         reader = await store.open(name)

@@ -8,8 +8,10 @@ from __future__ import annotations
 
 import json
 import logging
-from collections.abc import Generator, Iterator
+from collections.abc import Generator, Iterator, Sequence
+from contextlib import suppress
 from functools import cache
+from pathlib import Path
 
 from django.db.models import F
 
@@ -20,10 +22,10 @@ from objstore_core.django_helpers import statements
 from objstore_core.jobs.step import Step
 from storage_nodes.formats.shard_name import JournalName
 from storage_nodes.journal import newer_rules
+from storage_nodes.journal.folder import JournalFolder
 from storage_nodes.journal.format import Entry
 from storage_nodes.models import DatabaseHistory, Drive, DriveCoverage
 from storage_nodes.node.keyfile import load
-from storage_nodes.stores.base import ShardStore
 from storage_nodes.stores.http import HttpNode, HttpShardStore
 from workers.helpers.storage import run
 
@@ -62,6 +64,16 @@ def examine(drive_id: int, cursor: int | None) -> Iterator[Step]:
         log.error(OutdatedDatabase().message, extra={"drive": drive_id})
 
 
+def has_newer_rules(path: Path, known: int, reached: int, others: Sequence[Path]) -> bool:
+    """The same examination for a host that is starting. `others` are its other drives."""
+    steps = _search(JournalFolder(path), known, reached, 0, [JournalFolder(one) for one in others])
+    while True:
+        try:
+            next(steps)
+        except StopIteration as end:
+            return bool(end.value)
+
+
 async def _connect(address: str) -> HttpNode:
     """The inventory has no route to a drive that was marked as gone during its absence."""
     return HttpNode(address, secret=load(config().nodes.key_file).secret, timeout_s=_TIMEOUT_S)
@@ -75,8 +87,12 @@ def _reached(node: HttpNode, drive: Drive) -> int:
     return max(history.values_list("position", flat=True), default=0)
 
 
-def _from_any_drive(name: JournalName) -> list[Entry] | None:
+def _from_any_drive(name: JournalName, local: Sequence[JournalFolder]) -> list[Entry] | None:
     """A journal file is written to several drives. None if no reachable copy is intact."""
+    for folder in local:
+        with suppress(OSError):
+            if (entries := run(newer_rules.entries_of(folder, name))) is not None:
+                return entries
     drives = Drive.objects.exclude(state=Drive.State.REMOVED)
     drives = drives.order_by(F("last_seen").desc(nulls_last=True))
     for uuid, address in drives.values_list("uuid", "node__address"):
@@ -98,7 +114,13 @@ def _has_change(entry: Entry) -> bool:
     return bool(statements.one(_HAS_CHANGE, str(entry.xid), entry.id, at))
 
 
-def _search(store: ShardStore, known: int, reached: int, done: int) -> Generator[Step, None, bool]:
+def _search(
+    store: newer_rules.Source,
+    known: int,
+    reached: int,
+    done: int,
+    local: Sequence[JournalFolder] = (),
+) -> Generator[Step, None, bool]:
     @cache
     def has_bucket(bucket_id: str) -> bool:
         return Bucket.objects.filter(pk=bucket_id).exists()
@@ -117,7 +139,7 @@ def _search(store: ShardStore, known: int, reached: int, done: int) -> Generator
         if name.kind != "jrn" or name.number <= done:
             continue
         entries = run(newer_rules.entries_of(store, name))
-        if entries is None and (entries := _from_any_drive(name)) is None:
+        if entries is None and (entries := _from_any_drive(name, local)) is None:
             return True  # it may have held a revocation
         for entry in entries:
             if lacks_beginning or newer_rules.may_restrict(entry, has_bucket):

@@ -7,7 +7,9 @@ import pytest
 from objstore_core.base.errors import ConfigurationError
 from objstore_core.django_helpers import statements
 from objstore_core.tenants import credentials
+from objstore_site.preparation import drive_marks
 from objstore_site.recovery import comparison, procedure
+from storage_nodes.cluster import holds
 from storage_nodes.journal.rebuild import new_history
 from storage_nodes.journal.rebuild.directories import Directory, open_all
 from storage_nodes.node.history_mark import Mark
@@ -15,7 +17,7 @@ from tests.objstore_site.recovery.procedure.test_closing import merge
 from tests.objstore_site.recovery.procedure.test_merging import change
 from tests.objstore_site.recovery.procedure.test_repeated import AWAY, make_journal_newer
 from tests.support.journals import copy_changes
-from tests.support.rebuilding import spill
+from tests.support.rebuilding import CLUSTER, spill
 from workers.handlers.journaling import returned_drive
 
 IN_DOUBT = "SELECT drive_id, journal_number FROM drive_coverage WHERE state = 'unverified'"
@@ -154,6 +156,28 @@ def test_a_delete_in_a_gap_that_a_restore_went_back_over_is_not_merged_unasked(s
         merge(copy)
 
     assert copy.versions() == [("deleted by mistake", 1)]
+
+
+def test_a_start_that_may_not_merge_a_revocation_refuses_from_the_first_request(source, copy):
+    bucket = source.bucket("")
+    copy.fork()
+    credentials.disable(bucket.access_key)
+    leave_only_on(source, AWAY[0])
+    source.do(bucket, "put", "later", b"22")
+    copy.restore(without=AWAY, accepts_gaps=True)
+    make_journal_newer(copy)
+    with pytest.raises(ConfigurationError, match="taken them back"):
+        merge(copy)
+    paths = spill(source.storage, source.below / "start")
+
+    with copy.in_copy():
+        drive_marks.compare([path for drive, path in paths.items() if drive not in AWAY], CLUSTER)
+        assert not holds.refuses_requests()
+        drive_marks.compare(paths.values(), CLUSTER)
+        assert holds.refuses_requests()
+
+    copy.recover()
+    assert copy.sql("SELECT enabled, history_is_outdated() FROM access_key") == [(False, False)]
 
 
 def test_a_gap_long_ago_does_not_hide_the_newest_files(source, monkeypatch):

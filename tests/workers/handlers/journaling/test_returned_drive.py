@@ -14,11 +14,13 @@ from objstore_core.django_helpers import statements
 from objstore_core.tenants import accounts
 from objstore_core.tenants.iam.external import ExternalAccount, IdentitySource
 from objstore_core.tenants.models import SecondFactor
+from objstore_site.preparation import drive_marks
+from storage_nodes.cluster import holds
 from storage_nodes.formats.shard_name import JournalName
 from storage_nodes.journal import files, newer_rules
 from storage_nodes.journal.format import START, Encoder, JournalHeader
-from storage_nodes.models import DivergedRow
-from tests.support.rebuilding import register
+from storage_nodes.models import DivergedRow, DriveCoverage
+from tests.support.rebuilding import CLUSTER, register, spill
 from workers.handlers.journaling import returned_drive
 from workers.helpers.storage import run
 
@@ -174,6 +176,41 @@ def test_another_drives_copy_of_a_damaged_file_decides(returned, drives, change,
     Returned([*drives.everything.values()][-1], returned.bucket).write(KNOWN + 1, change)
 
     assert returned.stops_the_store() == stops
+
+
+@pytest.mark.parametrize("state", ["unverified", "ahead"])
+@pytest.mark.parametrize(
+    ("own", "neighbours", "stops"),
+    [
+        (PUT, None, False),
+        (row("api_token", "delete"), None, True),
+        ("damaged", None, True),
+        ("damaged", PUT, False),
+        ("damaged", row("api_token", "delete"), True),
+        ("unreadable", None, False),
+    ],
+)
+def test_a_start_examines_its_own_drives(returned, drives, tmp_path, state, own, neighbours, stops):
+    first, *_, last = drives.everything
+    name = JournalName(KNOWN + 1, 1, "jrn")
+    if isinstance(own, str):
+        run(files.write({0: returned.store}, [0], name, [bytes(1000)]))
+    else:
+        returned.write(name.number, own)
+    if neighbours:
+        Returned(drives.everything[last], returned.bucket).write(name.number, neighbours)
+    paths = spill(drives, tmp_path)
+    if own == "unreadable":
+        (paths[first] / name.path).unlink()
+        (paths[first] / name.path).mkdir()
+    drives.everything[last].shards.clear()  # its node is not running yet
+    DriveCoverage.objects.create(drive_id=first, state=state, journal_number=KNOWN)
+
+    drive_marks.compare(paths.values(), CLUSTER)
+
+    assert holds.refuses_requests() == stops
+    verdict = DriveCoverage.objects.values_list("state", "has_newer_rules").get()
+    assert verdict == (("ahead", True) if stops else (state, None))
 
 
 @pytest.mark.parametrize(
