@@ -116,7 +116,7 @@ def _add_endpoints(report: Report, config: Config) -> None:
         return
     report.s3_url = gateway.url
     if not_ready := readiness.check_gateway(listeners.as_started(config), _TIMEOUT_S):
-        text = f"The S3 gateway is not ready: {'; '.join(not_ready.text.splitlines())}."
+        text = f"The S3 gateway is not ready: {'; '.join(not_ready.text.splitlines()).rstrip('.')}."
         fix = _MORE_DRIVES if not_ready.code is ReadinessCode.TOO_FEW_DRIVES else _DOCTOR
         report.problems.append(Problem(State.UNAVAILABLE, text, fix, "gateway-not-ready"))
 
