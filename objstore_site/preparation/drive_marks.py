@@ -63,7 +63,7 @@ def compare(paths: Iterable[Path], cluster: UUID) -> None:
 
 
 def _has_newer_rules(drive: str, paths: Mapping[str, Path], known: int, reached: int) -> bool:
-    """A drive that cannot be read is left to the job, which keeps trying."""
+    """A drive that cannot be listed is left to the job, which keeps trying."""
     # By name: an ordinary start needs nothing of what it loads.
     examination = import_module("workers.handlers.journaling.returned_drive")
     others = [path for one, path in paths.items() if one != drive]

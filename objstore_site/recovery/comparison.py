@@ -80,15 +80,26 @@ def drives_have_more(connection: Connection, directories: Sequence[Directory]) -
 
 def missed_journals(
     connection: Connection, directories: Sequence[Directory]
-) -> dict[Directory, UUID]:
-    """The drives that have journal files which a recovery went ahead without, and their lineage."""
+) -> dict[Directory, UUID | None]:
+    """The drives that have journal files which a recovery went ahead without, and their lineage.
+
+    The lineage is None if all of those files are damaged.
+    """
     known: dict[UUID, int] = dict(connection.execute(_IN_DOUBT).fetchall())
+    unknown = {
+        one: [name for name in one.journal() if is_unknown(name, known[one.drive])]
+        for one in directories
+        if one.drive in known
+    }
+    if not any(unknown.values()):
+        return {}
+    lineages, own = history.lineages(directories), {row[0] for row in connection.execute(_STATE)}
     found = {}
-    for directory in directories:
-        if directory.drive in known:
-            files = history.lineages(directory)
-            if newer := [name for name in files if is_unknown(name, known[directory.drive])]:
-                found[directory] = files[max(newer)]
+    for directory, names in unknown.items():
+        if missed := [
+            lineages.get(name) for name in sorted(names) if lineages.get(name) not in own
+        ]:
+            found[directory] = next(filter(None, reversed(missed)), None)
     return found
 
 

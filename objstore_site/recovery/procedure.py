@@ -149,6 +149,7 @@ def run(
     with connection.transaction(force_rollback=dry_run):
         connection.execute(_SETTINGS)
         journal = None if plan.discards else _choose(connection, directories, plan)
+        missed = {} if plan.discards else _missed_without_mark(connection, directories)
         stage = None if journal is None else _take_in(connection, journal, plan, result)
         # The marks of other histories remain; only a merge of their own may accept them.
         others = [] if plan.discards else _of_other_histories(connection, directories, journal)
@@ -158,6 +159,11 @@ def run(
         accepted = [one for one in directories if one not in others]
         if not plan.discards:
             result.gaps += new_history.missing_journal(connection, accepted, journal)
+            result.gaps += [
+                f"{one.path} has journal files that are damaged, or whose snapshot is missing"
+                for one, lineage in missed.items()
+                if one in accepted and (journal is None or journal.lineage != lineage)
+            ]
             refuse_gaps(result.gaps, plan.accepts_gaps)
         if dry_run:
             return result
@@ -254,8 +260,18 @@ def _ahead(
     ahead = {
         one: mark.lineage for one, mark in new_history.uncovered(connection, directories).items()
     }
-    others = [one for one in directories if not ahead.get(one)]
-    return ahead | comparison.missed_journals(connection, others)
+    return ahead | _missed_without_mark(connection, directories)
+
+
+def _missed_without_mark(
+    connection: Connection, directories: Sequence[Directory]
+) -> dict[Directory, UUID | None]:
+    """The drives with missed journal files, except those whose mark names the journal to merge."""
+    missed = comparison.missed_journals(connection, directories)
+    marks = new_history.uncovered(connection, list(missed))
+    return {
+        one: found for one, found in missed.items() if not (one in marks and marks[one].lineage)
+    }
 
 
 def _of_other_histories(

@@ -7,7 +7,7 @@ from collections.abc import AsyncIterator
 from contextlib import suppress
 from pathlib import Path
 
-from objstore_core.base.errors import ShardMissing
+from objstore_core.base.errors import ShardCorrupt
 from storage_nodes.formats.shard_name import JOURNAL, JournalName, parse_name
 
 
@@ -19,14 +19,17 @@ class JournalFile:
         self.size = os.fstat(self._file.fileno()).st_size
 
     async def read(self, offset: int, length: int) -> bytes:
-        return os.pread(self._file.fileno(), length, offset)
+        try:
+            return os.pread(self._file.fileno(), length, offset)
+        except OSError as error:
+            raise ShardCorrupt(str(error)) from error
 
     async def close(self) -> None:
         self._file.close()
 
 
 class JournalFolder:
-    """Takes no lock, and raises `OSError` if the drive cannot be read."""
+    """Takes no lock. A file that cannot be read counts as damaged."""
 
     def __init__(self, drive_path: Path) -> None:
         self._path = drive_path
@@ -40,5 +43,5 @@ class JournalFolder:
     async def open(self, name: JournalName) -> JournalFile:
         try:
             return JournalFile(self._path / name.path)
-        except FileNotFoundError:
-            raise ShardMissing() from None
+        except OSError as error:
+            raise ShardCorrupt(str(error)) from error

@@ -133,7 +133,7 @@ DELETE FROM change_default WHERE ctid = ANY (ARRAY(
                - make_interval(days => %(days)s)))
 """
 # Drives that a recovery could not see may have files above this number.
-UNVERIFIED_AFTER = "SELECT max(journal_number) FROM drive_coverage WHERE state = 'unverified'"
+UNVERIFIED_AFTER = "SELECT max(journal_number) FROM drive_coverage WHERE state <> 'covered'"
 _KEEP_BASELINE = """
 INSERT INTO metadata_check (former_journal)
 SELECT jsonb_strip_nulls(jsonb_build_object(%(lineage)s::text, journal_baseline()))

@@ -9,7 +9,6 @@ from __future__ import annotations
 import json
 import logging
 from collections.abc import Generator, Iterator, Sequence
-from contextlib import suppress
 from functools import cache
 from pathlib import Path
 
@@ -90,9 +89,8 @@ def _reached(node: HttpNode, drive: Drive) -> int:
 def _from_any_drive(name: JournalName, local: Sequence[JournalFolder]) -> list[Entry] | None:
     """A journal file is written to several drives. None if no reachable copy is intact."""
     for folder in local:
-        with suppress(OSError):
-            if (entries := run(newer_rules.entries_of(folder, name))) is not None:
-                return entries
+        if (entries := run(newer_rules.entries_of(folder, name))) is not None:
+            return entries
     drives = Drive.objects.exclude(state=Drive.State.REMOVED)
     drives = drives.order_by(F("last_seen").desc(nulls_last=True))
     for uuid, address in drives.values_list("uuid", "node__address"):

@@ -10,6 +10,10 @@ from objstore_core.tenants import credentials
 from objstore_site.preparation import drive_marks
 from objstore_site.recovery import comparison, procedure
 from storage_nodes.cluster import holds
+from storage_nodes.cluster.marking import is_unknown
+from storage_nodes.formats.shard_name import JournalName
+from storage_nodes.journal import queries
+from storage_nodes.journal.format import START, Encoder, JournalHeader
 from storage_nodes.journal.rebuild import new_history
 from storage_nodes.journal.rebuild.directories import Directory, open_all
 from storage_nodes.node.history_mark import Mark
@@ -102,13 +106,7 @@ def test_a_revocation_in_a_gap_stops_the_store_until_it_is_merged(source, copy, 
 
 
 def test_a_recovery_that_does_not_take_the_gap_in_leaves_its_drive_ahead(source, copy, monkeypatch):
-    bucket = source.bucket("")
-    copy_changes()
-    credentials.disable(bucket.access_key)
-    leave_only_on(source, AWAY[0])
-    source.do(bucket, "put", "later", b"1")
-    copy_changes()
-    recover(source, copy, "rebuild", AWAY[:1])
+    revoke_in_a_gap(source, copy)
     with monkeypatch.context() as patch:
         patch.setattr(procedure, "_choose", lambda *_: None)  # as if another journal came first
         copy.recover()
@@ -117,6 +115,65 @@ def test_a_recovery_that_does_not_take_the_gap_in_leaves_its_drive_ahead(source,
     copy.recover()
 
     assert copy.sql("SELECT enabled, history_is_in_doubt() FROM access_key") == [(False, False)]
+
+
+def revoke_in_a_gap(source, copy):
+    bucket = source.bucket("")
+    copy_changes()
+    credentials.disable(bucket.access_key)
+    name = leave_only_on(source, AWAY[0])
+    source.do(bucket, "put", "later", b"1")
+    copy_changes()
+    recover(source, copy, "rebuild", AWAY[:1])
+    return name
+
+
+@pytest.mark.parametrize("state", ["unverified", "ahead"])
+def test_a_new_journal_is_numbered_above_the_files_of_a_drive_in_doubt(source, copy, state):
+    name = revoke_in_a_gap(source, copy)
+    copy.sql(f"DELETE FROM journal_state; UPDATE drive_coverage SET state = '{state}'")
+    [known] = copy.column("SELECT journal_number FROM drive_coverage")
+
+    with copy.in_copy():
+        queries.begin_lineage(None, source.journal()[-1].number)
+
+    [number] = copy.column("SELECT number FROM journal_state")
+    assert is_unknown(name, known)
+    assert not is_unknown(JournalName(number + 1, 1, "snap"), known)
+
+
+def test_a_file_of_the_databases_own_journal_does_not_hide_the_missed_ones(source, copy):
+    revoke_in_a_gap(source, copy)
+    number = source.journal()[-1].number + 1
+    [own] = copy.column("SELECT lineage FROM journal_state")
+    copy.sql(f"UPDATE journal_state SET number = {number}")
+    header = JournalHeader(kind="jrn", number=number, after=START, cluster=CLUSTER, lineage=own)
+    encoder = Encoder(header)
+    content = encoder.head() + encoder.entry(1, 1, b"{}") + encoder.foot()
+    source.storage.everything[AWAY[0]].shards[JournalName(number, 1, "jrn")] = bytearray(content)
+
+    copy.recover(accepts_gaps=True)
+
+    assert copy.column("SELECT enabled FROM access_key") == [False]
+
+
+@pytest.mark.parametrize("lost", ["snapshot", "files"])
+@pytest.mark.parametrize("cause", [procedure.AUTOMATIC, procedure.RECONCILE])
+def test_missed_files_that_cannot_be_merged_are_not_given_up_unasked(source, copy, lost, cause):
+    missed = revoke_in_a_gap(source, copy)
+    [(_, known)] = copy.sql(IN_DOUBT)
+    for name in source.journal("snap" if lost == "snapshot" else "jrn"):
+        if lost == "snapshot" or is_unknown(name, known):
+            source.forget(name)
+    if lost == "files":
+        source.storage.everything[AWAY[0]].shards[missed] = bytearray(b"a damaged copy")
+
+    with pytest.raises(ConfigurationError, match="--accept-gaps"):
+        copy.recover(cause=cause)
+    assert copy.sql(IN_DOUBT)
+
+    assert copy.recover(accepts_gaps=True).gaps
+    assert not copy.sql(IN_DOUBT)
 
 
 def test_without_a_gap_a_missing_drive_is_not_in_doubt(source, copy):

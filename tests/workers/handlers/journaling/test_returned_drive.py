@@ -187,7 +187,8 @@ def test_another_drives_copy_of_a_damaged_file_decides(returned, drives, change,
         ("damaged", None, True),
         ("damaged", PUT, False),
         ("damaged", row("api_token", "delete"), True),
-        ("unreadable", None, False),
+        ("unreadable", None, True),
+        ("unreadable", PUT, False),
     ],
 )
 def test_a_start_examines_its_own_drives(returned, drives, tmp_path, state, own, neighbours, stops):
