@@ -93,7 +93,8 @@ def missed_journals(
     }
     if not any(unknown.values()):
         return {}
-    lineages, own = history.lineages(directories), {row[0] for row in connection.execute(_STATE)}
+    lineages = {name: of for one in directories for name, of in history.lineages(one).items()}
+    own = {row[0] for row in connection.execute(_STATE)}
     found = {}
     for directory, names in unknown.items():
         if missed := [

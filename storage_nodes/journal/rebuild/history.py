@@ -196,9 +196,9 @@ def find(
     return newest
 
 
-def lineages(directories: Sequence[Directory]) -> dict[JournalName, UUID]:
-    """The lineage of each file that is complete on one of these drives."""
-    return {file.name: file.header.lineage for file in _files(directories)[0]}
+def lineages(directory: Directory) -> dict[JournalName, UUID]:
+    """The lineage of each complete file on a drive."""
+    return {file.name: file.header.lineage for file in _files([directory])[0]}
 
 
 def _starting_at(chosen: File, files: Sequence[File], damaged: list[str]) -> History:
