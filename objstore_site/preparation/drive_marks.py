@@ -30,7 +30,7 @@ SELECT history_compare(jsonb_agg(seen)) FROM jsonb_array_elements(%s::jsonb) see
 """
 # The drives that a recovery went ahead without, and how far the database knows their history.
 _UNEXAMINED = """
-SELECT d.uuid::text, c.journal_number, coalesce(h.position, 0)
+SELECT d.uuid::text, c.journal_number, coalesce(h.position, 0), c.lineage
   FROM jsonb_to_recordset(%s::jsonb) AS s (uuid uuid, mark jsonb)
   JOIN drive d ON d.uuid = s.uuid AND d.state <> 'removed'
   JOIN drive_coverage c ON c.drive_id = d.id
@@ -53,8 +53,10 @@ def compare(paths: Iterable[Path], cluster: UUID) -> None:
             seen[drive] = {"uuid": drive, "mark": msgspec.to_builtins(history_mark.read(root.fd))}
             found[drive] = path
     statements.rows(_RECORD_AHEAD, json.dumps([one for one in seen.values() if one["mark"]]))
-    for drive, known, reached in statements.rows(_UNEXAMINED, json.dumps([*seen.values()])):
-        if _has_newer_rules(drive, found, known, reached):
+    for drive, known, reached, lineage in statements.rows(
+        _UNEXAMINED, json.dumps([*seen.values()])
+    ):
+        if _has_newer_rules(drive, found, known, reached, lineage):
             with transaction.atomic():
                 verdict = seen[drive] | {"has_newer_journal": True}
                 statements.rows("SELECT history_compare(%s::jsonb)", json.dumps([verdict]))
@@ -62,13 +64,15 @@ def compare(paths: Iterable[Path], cluster: UUID) -> None:
             return  # one such drive stops the store, and the job examines the others
 
 
-def _has_newer_rules(drive: str, paths: Mapping[str, Path], known: int, reached: int) -> bool:
+def _has_newer_rules(
+    drive: str, paths: Mapping[str, Path], known: int, reached: int, lineage: UUID | None
+) -> bool:
     """A drive that cannot be listed is left to the job, which keeps trying."""
     # By name: an ordinary start needs nothing of what it loads.
     examination = import_module("workers.handlers.journaling.returned_drive")
     others = [path for one, path in paths.items() if one != drive]
     try:
-        return bool(examination.has_newer_rules(paths[drive], known, reached, others))
+        return bool(examination.has_newer_rules(paths[drive], known, reached, lineage, others))
     except (OSError, StoreError) as error:
         log.warning("Failed to examine a drive", extra={"drive": drive, "why": str(error)})
         return False

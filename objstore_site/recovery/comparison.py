@@ -24,6 +24,12 @@ _IN_DOUBT = """
 SELECT d.uuid, c.journal_number FROM drive_coverage c JOIN drive d ON d.id = c.drive_id
  WHERE c.state <> 'covered' AND c.journal_number IS NOT NULL
 """
+# A history records the lineage that the database had when it began.
+_LINEAGES_SINCE_RECOVERY = """
+SELECT lineage FROM journal_state UNION SELECT lineage FROM database_history
+ WHERE lineage IS NOT NULL
+   AND number > (SELECT max(number) FROM database_history WHERE cause <> 'start')
+"""
 _HAS_CHANGE = "SELECT FROM change WHERE (xid, id) = (%s::text::xid8, %s)"
 _LAST_FILE = """
 SELECT p.last_number, p.drives FROM journal_placement p, journal_state s
@@ -83,23 +89,23 @@ def missed_journals(
 ) -> dict[Directory, UUID | None]:
     """The drives that have journal files which a recovery went ahead without, and their lineage.
 
-    The lineage is None if all of those files are damaged.
+    The lineage is None if all of those files are damaged, or the drive cannot list them.
     """
     known: dict[UUID, int] = dict(connection.execute(_IN_DOUBT).fetchall())
     unknown = {
-        one: [name for name in one.journal() if is_unknown(name, known[one.drive])]
+        one: sorted(name for name in one.journal() if is_unknown(name, known[one.drive]))
         for one in directories
         if one.drive in known
     }
+    found: dict[Directory, UUID | None] = {
+        one: None for one in unknown if not one.can_list_journal()
+    }
     if not any(unknown.values()):
-        return {}
+        return found
     lineages = {name: of for one in directories for name, of in history.lineages(one).items()}
-    own = {row[0] for row in connection.execute(_STATE)}
-    found = {}
+    own = {row[0] for row in connection.execute(_LINEAGES_SINCE_RECOVERY)}
     for directory, names in unknown.items():
-        if missed := [
-            lineages.get(name) for name in sorted(names) if lineages.get(name) not in own
-        ]:
+        if missed := [lineages.get(name) for name in names if lineages.get(name) not in own]:
             found[directory] = next(filter(None, reversed(missed)), None)
     return found
 

@@ -7,7 +7,7 @@ begin a new history. A rebuild takes the same steps with an empty database.
 from __future__ import annotations
 
 import subprocess
-from collections.abc import Iterator, Sequence
+from collections.abc import Iterator, Mapping, Sequence
 from contextlib import contextmanager
 from dataclasses import dataclass, field
 from urllib.parse import quote
@@ -72,6 +72,11 @@ class Plan:
     accepts_gaps: bool = False
     # Give the newer data up.
     discards: bool = False
+
+    @property
+    def accepts_lost_files(self) -> bool:
+        """By itself, the store only accepts that a copied journal ends early."""
+        return self.accepts_gaps and self.cause != AUTOMATIC
 
 
 @dataclass
@@ -149,7 +154,7 @@ def run(
     with connection.transaction(force_rollback=dry_run):
         connection.execute(_SETTINGS)
         journal = None if plan.discards else _choose(connection, directories, plan)
-        missed = {} if plan.discards else _missed_without_mark(connection, directories)
+        missed = {} if plan.discards else comparison.missed_journals(connection, directories)
         stage = None if journal is None else _take_in(connection, journal, plan, result)
         # The marks of other histories remain; only a merge of their own may accept them.
         others = [] if plan.discards else _of_other_histories(connection, directories, journal)
@@ -157,14 +162,15 @@ def run(
             marks = new_history.uncovered(connection, directories)
             others += [one for one, mark in marks.items() if mark.position == UNREADABLE]
         accepted = [one for one in directories if one not in others]
+        missed = {one: lineage for one, lineage in missed.items() if one in accepted}
+        waiting, unreadable = _still_missed(directories, missed, journal)
         if not plan.discards:
-            result.gaps += new_history.missing_journal(connection, accepted, journal)
             result.gaps += [
-                f"{one.path} has journal files that are damaged, or whose snapshot is missing"
-                for one, lineage in missed.items()
-                if one in accepted and (journal is None or journal.lineage != lineage)
+                *new_history.missing_journal(connection, accepted, journal),
+                *unreadable,
             ]
             refuse_gaps(result.gaps, plan.accepts_gaps)
+            refuse_gaps(unreadable, plan.accepts_lost_files)
         if dry_run:
             return result
         unmerged = new_history.uncovered(connection, accepted)
@@ -173,7 +179,13 @@ def run(
             connection, directories, journal
         )
         notes = new_history.begin_history(
-            connection, directories, plan.cause, journal, left_ahead=others, lacks_files=lacks_files
+            connection,
+            directories,
+            plan.cause,
+            journal,
+            left_ahead=others,
+            lacks_files=lacks_files,
+            with_missed_files=waiting,
         )
         if any(mark.position == UNREADABLE for mark in unmerged.values()):
             notes = [*notes, _GIVEN_UP]
@@ -205,7 +217,7 @@ def _take_in(connection: Connection, journal: History, plan: Plan, result: Resul
             " as it is, and moves unknown files to quarantine."
         )
     result.gaps += journal.gaps
-    refuse_gaps(result.gaps, plan.accepts_gaps)
+    refuse_gaps(result.gaps, plan.accepts_lost_files)
     with staged(connection, journal) as stage:
         if plan.goes_back and plan.cause == RECONCILE and divergence.own_histories(stage):
             raise ConfigurationError(
@@ -260,18 +272,24 @@ def _ahead(
     ahead = {
         one: mark.lineage for one, mark in new_history.uncovered(connection, directories).items()
     }
-    return ahead | _missed_without_mark(connection, directories)
-
-
-def _missed_without_mark(
-    connection: Connection, directories: Sequence[Directory]
-) -> dict[Directory, UUID | None]:
-    """The drives with missed journal files, except those whose mark names the journal to merge."""
     missed = comparison.missed_journals(connection, directories)
-    marks = new_history.uncovered(connection, list(missed))
-    return {
-        one: found for one, found in missed.items() if not (one in marks and marks[one].lineage)
-    }
+    return ahead | {one: lineage for one, lineage in missed.items() if not ahead.get(one)}
+
+
+def _still_missed(
+    directories: Sequence[Directory],
+    missed: Mapping[Directory, UUID | None],
+    merged: History | None,
+) -> tuple[list[Directory], list[str]]:
+    """The drives whose missed files need a merge of their own, and the gaps where none can."""
+    left = {one: of for one, of in missed.items() if merged is None or of != merged.lineage}
+    readable = {of for of in set(left.values()) if of and history.find(directories, lineage=of)}
+    gaps = [
+        f"{one.path} has journal files that cannot be read, or whose snapshot is missing"
+        for one, of in left.items()
+        if of not in readable
+    ]
+    return [one for one, of in left.items() if of in readable], gaps
 
 
 def _of_other_histories(

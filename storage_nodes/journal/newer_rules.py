@@ -10,7 +10,7 @@ from uuid import UUID
 from objstore_core.base.errors import BadFormat, ShardCorrupt, ShardMissing
 from objstore_core.django_helpers import statements
 from storage_nodes.cluster.marking import is_unknown
-from storage_nodes.formats.shard_name import JournalName
+from storage_nodes.formats.shard_name import NUMBERS_OF_A_YEAR, JournalName
 from storage_nodes.journal.access_tables import DOCUMENT_KINDS, IDENTITIES
 from storage_nodes.journal.folder import JournalFolder
 from storage_nodes.journal.format import HEADER_SIZE, Decoder, Entry, parse_header
@@ -48,6 +48,19 @@ SELECT EXISTS (SELECT FROM account_user u WHERE id = %s AND NOT EXISTS (
 async def unknown_files(store: Source, known: int) -> list[JournalName]:
     """In order. `known` is the number of the last file that the recovery had."""
     return sorted([name async for name in store.journal_names() if is_unknown(name, known)])
+
+
+async def is_out_of_range(store: Source, known: int, lineage: UUID) -> bool:
+    """Whether that journal is numbered so far from `known` that `unknown_files` misses its news.
+
+    Each recovery without all drives skips a year of numbers. So the journal is far below after a
+    second one, and far above if its own hosts made one.
+    """
+    near = range(known - NUMBERS_OF_A_YEAR // 2, known + NUMBERS_OF_A_YEAR + 1)
+    for name in [name async for name in store.journal_names() if name.number not in near]:
+        if await lineage_of(store, name) == lineage:
+            return True
+    return False
 
 
 def are_trimmed(unknown: Sequence[JournalName], known: int) -> bool:

@@ -82,6 +82,15 @@ class Directory:
             name for _, name in self._named(self.path / JOURNAL) if isinstance(name, JournalName)
         )
 
+    def can_list_journal(self) -> bool:
+        """`journal` finds no files in a folder that cannot be read."""
+        try:
+            with suppress(FileNotFoundError):
+                os.listdir(self.path / JOURNAL)
+        except OSError:
+            return False
+        return True
+
     def backups(self) -> list[str]:
         """The names of the files of database backups."""
         named = self._named(self.path / BACKUPS)

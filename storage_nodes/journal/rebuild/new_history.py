@@ -136,10 +136,12 @@ def begin_history(
     *,
     left_ahead: Sequence[Directory] = (),
     lacks_files: bool = False,
+    with_missed_files: Sequence[Directory] = (),
 ) -> list[str]:
     """Accept what the drives hold, except for those `left_ahead`. Returns notes for the report.
 
-    The caller has taken in their newer data, quarantined it, or was told to give it up.
+    The caller has taken in their newer data, quarantined it, or was told to give it up. The drives
+    `with_missed_files` stay ahead too, but their marks are accepted.
     """
     accepted = [one for one in directories if one not in left_ahead]
     contained = _contained(connection, accepted, journal)
@@ -149,11 +151,11 @@ def begin_history(
         if contained.get(history, position) < position:
             connection.execute(_RECORD_ACCEPTED, (_NO_RECOVERY, history, contained[history]))
     present = [one.drive for one in directories]
-    connection.execute(_PRESENT, [[one.drive for one in accepted]])
+    connection.execute(_PRESENT, [[one.drive for one in accepted if one not in with_missed_files]])
     number = _last_known_file(connection, directories, journal)
     connection.execute(_ABSENT, {"number": number, "present": present, "lacks_files": lacks_files})
     connection.execute(_EXAMINE_AGAIN, [present])
-    connection.execute(_LEFT_AHEAD, [[one.drive for one in left_ahead]])
+    connection.execute(_LEFT_AHEAD, [[one.drive for one in (*left_ahead, *with_missed_files)]])
     connection.execute(_RETIRE_DEAD)
     connection.execute("SELECT history_begin(%s)", [cause])
     connection.execute("DELETE FROM journal_state; DELETE FROM metadata_check")

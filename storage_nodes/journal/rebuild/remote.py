@@ -25,8 +25,8 @@ from storage_nodes.node.history_mark import Mark
 
 # Surveying a large hard disk takes hours.
 _TIMEOUT = urllib3.Timeout(connect=10, read=24 * 3600)
-# An earlier release has no marks, and does not know the operation.
-_ABSENT = (("file", 404), ("mark", 400))
+# An earlier release does not know the last two operations.
+_ABSENT = (("file", 404), ("mark", 400), ("can_list_journal", 400))
 
 
 class _Survey(msgspec.Struct, array_like=True):
@@ -88,6 +88,10 @@ class RemoteDirectory(Directory):
         return [
             JournalName.parse(name) for name in self._host.ask(list[str], "journal", self.drive)
         ]
+
+    def can_list_journal(self) -> bool:
+        with self._host.request("can_list_journal", self.drive) as response:
+            return response.status != 200 or msgspec.json.decode(response.data, type=bool)
 
     def backups(self) -> list[str]:
         return list(self._host.ask(list[str], "backups", self.drive))

@@ -79,6 +79,8 @@ def _run(directory: Directory, operation: str, name: str = "", reason: str = "")
     match operation:
         case "journal":
             return [str(one) for one in directory.journal()]
+        case "can_list_journal":
+            return directory.can_list_journal()
         case "backups":
             return directory.backups()
         case "purged_until":

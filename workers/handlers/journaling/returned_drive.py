@@ -11,6 +11,7 @@ import logging
 from collections.abc import Generator, Iterator, Sequence
 from functools import cache
 from pathlib import Path
+from uuid import UUID
 
 from django.db.models import F
 
@@ -52,7 +53,7 @@ def examine(drive_id: int, cursor: int | None) -> Iterator[Step]:
     node = run(_connect(drive.node.address))
     try:
         store, reached = HttpShardStore(drive.uuid, node), _reached(node, drive)
-        found = yield from _search(store, row.journal_number, reached, cursor or 0)
+        found = yield from _search(store, row.journal_number, reached, cursor or 0, row.lineage)
     except StoreError as error:
         log.warning("Failed to examine a drive", extra={"drive": drive_id, "why": str(error)})
         return
@@ -63,9 +64,13 @@ def examine(drive_id: int, cursor: int | None) -> Iterator[Step]:
         log.error(OutdatedDatabase().message, extra={"drive": drive_id})
 
 
-def has_newer_rules(path: Path, known: int, reached: int, others: Sequence[Path]) -> bool:
+def has_newer_rules(
+    path: Path, known: int, reached: int, lineage: UUID | None, others: Sequence[Path]
+) -> bool:
     """The same examination for a host that is starting. `others` are its other drives."""
-    steps = _search(JournalFolder(path), known, reached, 0, [JournalFolder(one) for one in others])
+    steps = _search(
+        JournalFolder(path), known, reached, 0, lineage, [JournalFolder(one) for one in others]
+    )
     while True:
         try:
             next(steps)
@@ -117,8 +122,11 @@ def _search(
     known: int,
     reached: int,
     done: int,
+    lineage: UUID | None = None,
     local: Sequence[JournalFolder] = (),
 ) -> Generator[Step, None, bool]:
+    """`lineage` is that of the drive's mark."""
+
     @cache
     def has_bucket(bucket_id: str) -> bool:
         return Bucket.objects.filter(pk=bucket_id).exists()
@@ -131,6 +139,8 @@ def _search(
         """The position alone is no evidence: a recovery also accepts marks beyond its journal."""
         return entry.xid <= reached and (_has_change(entry) or entry.xid <= merged_up_to(name))
 
+    if lineage and not done and run(newer_rules.is_out_of_range(store, known, lineage)):
+        return True
     files = run(newer_rules.unknown_files(store, known))
     lacks_beginning = not done and newer_rules.are_trimmed(files, known)
     for name in files:

@@ -1,5 +1,9 @@
 """Changes that a recovery went ahead without still count when their drives return."""
 
+import errno
+import os
+from uuid import uuid4
+
 import msgspec
 import psycopg
 import pytest
@@ -142,10 +146,16 @@ def test_a_new_journal_is_numbered_above_the_files_of_a_drive_in_doubt(source, c
     assert not is_unknown(JournalName(number + 1, 1, "snap"), known)
 
 
-def test_a_file_of_the_databases_own_journal_does_not_hide_the_missed_ones(source, copy):
+@pytest.mark.parametrize("has_changed_lineage", [False, True])
+def test_a_file_of_the_databases_own_journal_does_not_hide_the_missed_ones(
+    source, copy, has_changed_lineage
+):
     revoke_in_a_gap(source, copy)
     number = source.journal()[-1].number + 1
     [own] = copy.column("SELECT lineage FROM journal_state")
+    if has_changed_lineage:
+        copy.sql("SELECT history_begin('start')")
+        make_journal_newer(copy)
     copy.sql(f"UPDATE journal_state SET number = {number}")
     header = JournalHeader(kind="jrn", number=number, after=START, cluster=CLUSTER, lineage=own)
     encoder = Encoder(header)
@@ -157,19 +167,47 @@ def test_a_file_of_the_databases_own_journal_does_not_hide_the_missed_ones(sourc
     assert copy.column("SELECT enabled FROM access_key") == [False]
 
 
-@pytest.mark.parametrize("lost", ["snapshot", "files"])
-@pytest.mark.parametrize("cause", [procedure.AUTOMATIC, procedure.RECONCILE])
-def test_missed_files_that_cannot_be_merged_are_not_given_up_unasked(source, copy, lost, cause):
+def test_a_mark_of_another_journal_does_not_hide_the_missed_files(source, copy, monkeypatch):
+    revoke_in_a_gap(source, copy)
+    copy.sql("UPDATE journal_state SET number = 1 << 25")
+    mark = Mark(history=uuid4(), position=5, lineage=uuid4())
+    monkeypatch.setattr(Directory, "mark", lambda _: mark)
+
+    copy.recover(accepts_gaps=True)
+    assert copy.column("SELECT history_is_outdated()") == [True]
+    copy.recover()
+
+    assert copy.sql("SELECT enabled, history_is_in_doubt() FROM access_key") == [(False, False)]
+
+
+@pytest.mark.parametrize("lost", ["snapshot", "files", "one file", "listing"])
+def test_missed_files_that_cannot_be_merged_are_not_given_up_unasked(
+    source, copy, monkeypatch, lost
+):
     missed = revoke_in_a_gap(source, copy)
     [(_, known)] = copy.sql(IN_DOUBT)
-    for name in source.journal("snap" if lost == "snapshot" else "jrn"):
-        if lost == "snapshot" or is_unknown(name, known):
-            source.forget(name)
-    if lost == "files":
+    forgotten = {
+        "snapshot": source.journal("snap"),
+        "files": [name for name in source.journal() if is_unknown(name, known)],
+    }
+    for name in forgotten.get(lost, ()):
+        source.forget(name)
+    if lost in ("files", "one file"):
         source.storage.everything[AWAY[0]].shards[missed] = bytearray(b"a damaged copy")
+    if lost == "listing":
+        listdir = os.listdir
 
-    with pytest.raises(ConfigurationError, match="--accept-gaps"):
-        copy.recover(cause=cause)
+        def failing(path):
+            if str(path).endswith(f"drive-{AWAY[0]}/journal"):
+                raise OSError(errno.EIO, "Input/output error")
+            return listdir(path)
+
+        monkeypatch.setattr(os, "listdir", failing)
+
+    # The start of a file copy accepts a journal that ends early.
+    for plan in ({}, {"cause": procedure.AUTOMATIC, "accepts_gaps": True}):
+        with pytest.raises(ConfigurationError, match="--accept-gaps"):
+            copy.recover(**plan)
     assert copy.sql(IN_DOUBT)
 
     assert copy.recover(accepts_gaps=True).gaps

@@ -4,11 +4,12 @@ import asyncio
 import errno
 import io
 import os
+import shutil
 import socket
 import threading
 from contextlib import contextmanager
 from pathlib import Path
-from unittest.mock import AsyncMock
+from unittest.mock import AsyncMock, Mock
 
 import pytest
 import urllib3
@@ -289,3 +290,17 @@ def test_a_download_that_breaks_off_is_no_bad_sector(source, monkeypatch):
 
     with on_another_host(monkeypatch, paths[4]) as host, pytest.raises(ConfigurationError):
         host.directories()[0].file(names[0])
+
+
+def test_another_host_says_whether_it_can_list_a_journal(source, monkeypatch):
+    path = whole_only_on_drive_3(source)[3]
+    shutil.rmtree(path / "journal", ignore_errors=True)
+    with on_another_host(monkeypatch, path) as host:
+        [far] = host.directories()
+        assert far.can_list_journal()
+
+        (path / "journal").touch()
+        assert (far.journal(), far.can_list_journal()) == ([], False)
+
+        monkeypatch.setattr(server, "_run", Mock(side_effect=web.HTTPBadRequest()))
+        assert far.can_list_journal()  # an earlier release

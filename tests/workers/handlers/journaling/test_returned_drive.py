@@ -16,7 +16,7 @@ from objstore_core.tenants.iam.external import ExternalAccount, IdentitySource
 from objstore_core.tenants.models import SecondFactor
 from objstore_site.preparation import drive_marks
 from storage_nodes.cluster import holds
-from storage_nodes.formats.shard_name import JournalName
+from storage_nodes.formats.shard_name import NUMBERS_OF_A_YEAR, JournalName
 from storage_nodes.journal import files, newer_rules
 from storage_nodes.journal.format import START, Encoder, JournalHeader
 from storage_nodes.models import DivergedRow, DriveCoverage
@@ -161,6 +161,27 @@ def test_changes_that_were_trimmed_may_be_anything(returned):
     assert returned.stops_the_store(reached=XID + KNOWN + 6)
     record_merge(reached=XID + KNOWN + 6)
     assert not returned.stops_the_store(reached=XID + KNOWN + 6)
+
+
+@pytest.mark.parametrize(
+    ("years", "lineage", "stops"),
+    [(-1, 3, True), (1, 3, True), (0, 3, False), (-1, 4, False), (1, 4, False)],
+)
+def test_a_journal_that_is_numbered_a_recovery_apart_may_hold_anything(
+    returned, drives, tmp_path, years, lineage, stops
+):
+    known = KNOWN + NUMBERS_OF_A_YEAR
+    returned.write(known + years * NUMBERS_OF_A_YEAR + 1)
+    DriveCoverage.objects.create(
+        drive_id=next(iter(drives.everything)),
+        state="ahead",
+        journal_number=known,
+        lineage=UUID(int=lineage),
+    )
+
+    drive_marks.compare(spill(drives, tmp_path).values(), CLUSTER)
+
+    assert holds.refuses_requests() == stops
 
 
 @pytest.mark.parametrize("size", [10, 1000])
