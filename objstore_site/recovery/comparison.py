@@ -7,11 +7,10 @@ from __future__ import annotations
 
 from collections.abc import Sequence
 from contextlib import suppress
-from uuid import UUID
 
 from objstore_core.base.db.conninfo import Connection
 from objstore_core.base.io import strict_paths
-from storage_nodes.cluster.marking import is_unknown
+from objstore_site.recovery import missed_files
 from storage_nodes.formats.shard_name import ShardName
 from storage_nodes.journal.format import Place
 from storage_nodes.journal.rebuild import history, new_history
@@ -20,16 +19,6 @@ from storage_nodes.policy import policy
 
 _SAMPLED_SEGMENTS = 500
 _STATE = "SELECT lineage, number, xid::text::bigint, id FROM journal_state"
-_IN_DOUBT = """
-SELECT d.uuid, c.journal_number FROM drive_coverage c JOIN drive d ON d.id = c.drive_id
- WHERE c.state <> 'covered' AND c.journal_number IS NOT NULL
-"""
-# A history records the lineage that the database had when it began.
-_LINEAGES_SINCE_RECOVERY = """
-SELECT lineage FROM journal_state UNION SELECT lineage FROM database_history
- WHERE lineage IS NOT NULL
-   AND number > (SELECT max(number) FROM database_history WHERE cause <> 'start')
-"""
 _HAS_CHANGE = "SELECT FROM change WHERE (xid, id) = (%s::text::xid8, %s)"
 _LAST_FILE = """
 SELECT p.last_number, p.drives FROM journal_placement p, journal_state s
@@ -68,7 +57,7 @@ def is_database_empty(connection: Connection) -> bool:
 
 def drives_have_more(connection: Connection, directories: Sequence[Directory]) -> bool:
     """Whether a drive was written by a database that had more than this one."""
-    if new_history.uncovered(connection, directories) or missed_journals(connection, directories):
+    if new_history.uncovered(connection, directories) or missed_files.find(connection, directories):
         return True
     if (state := connection.execute(_STATE).fetchone()) is None:
         return False
@@ -82,32 +71,6 @@ def drives_have_more(connection: Connection, directories: Sequence[Directory]) -
     # A kill between writing a file and recording it leaves the journal ahead of the cursor.
     is_further = journal.lineage == lineage and journal.last > Place(*reached)
     return is_further and not connection.execute(_HAS_CHANGE, journal.last).rowcount
-
-
-def missed_journals(
-    connection: Connection, directories: Sequence[Directory]
-) -> dict[Directory, UUID | None]:
-    """The drives that have journal files which a recovery went ahead without, and their lineage.
-
-    The lineage is None if all of those files are damaged, or the drive cannot list them.
-    """
-    known: dict[UUID, int] = dict(connection.execute(_IN_DOUBT).fetchall())
-    unknown = {
-        one: sorted(name for name in one.journal() if is_unknown(name, known[one.drive]))
-        for one in directories
-        if one.drive in known
-    }
-    found: dict[Directory, UUID | None] = {
-        one: None for one in unknown if not one.can_list_journal()
-    }
-    if not any(unknown.values()):
-        return found
-    lineages = {name: of for one in directories for name, of in history.lineages(one).items()}
-    own = {row[0] for row in connection.execute(_LINEAGES_SINCE_RECOVERY)}
-    for directory, names in unknown.items():
-        if missed := [lineages.get(name) for name in names if lineages.get(name) not in own]:
-            found[directory] = next(filter(None, reversed(missed)), None)
-    return found
 
 
 def database_has_more(connection: Connection, directories: Sequence[Directory]) -> bool:

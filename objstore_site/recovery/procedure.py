@@ -21,7 +21,14 @@ from objstore_core.base.db.damage import DatabaseDamaged
 from objstore_core.base.errors import ConfigurationError
 from objstore_core.base.isolation import python_command
 from objstore_features.backup import reconcile
-from objstore_site.recovery import closing, comparison, divergence, merging, protection
+from objstore_site.recovery import (
+    closing,
+    comparison,
+    divergence,
+    merging,
+    missed_files,
+    protection,
+)
 from objstore_site.recovery.staging import Staged, staged
 from objstore_site.schema import functions, newer_release
 from storage_nodes.journal.format import Place
@@ -121,7 +128,11 @@ def refusing_damage() -> Iterator[None]:
 
 def is_behind(connection: Connection, directories: Sequence[Directory]) -> bool:
     """Whether the drives show anything that the database lacks."""
-    return bool(_ahead(connection, directories) or _newer(connection, history.find(directories)))
+    return bool(
+        new_history.uncovered(connection, directories)
+        or missed_files.find(connection, directories)
+        or _newer(connection, history.find(directories))
+    )
 
 
 def is_needed(connection: Connection, directories: Sequence[Directory], plan: Plan) -> bool:
@@ -154,7 +165,7 @@ def run(
     with connection.transaction(force_rollback=dry_run):
         connection.execute(_SETTINGS)
         journal = None if plan.discards else _choose(connection, directories, plan)
-        missed = {} if plan.discards else comparison.missed_journals(connection, directories)
+        missed = {} if plan.discards else missed_files.lineages_to_merge(connection, directories)
         stage = None if journal is None else _take_in(connection, journal, plan, result)
         # The marks of other histories remain; only a merge of their own may accept them.
         others = [] if plan.discards else _of_other_histories(connection, directories, journal)
@@ -272,7 +283,7 @@ def _ahead(
     ahead = {
         one: mark.lineage for one, mark in new_history.uncovered(connection, directories).items()
     }
-    missed = comparison.missed_journals(connection, directories)
+    missed = missed_files.lineages_to_merge(connection, directories)
     return ahead | {one: lineage for one, lineage in missed.items() if not ahead.get(one)}
 
 

@@ -25,6 +25,9 @@ from storage_nodes.cluster import holds, upgrades
 from storage_nodes.models import DriveCoverage
 
 _PRIMARY_WITHIN_S = 240.0
+_MERGED_JOURNALS = """
+SELECT count(DISTINCT digests ->> 'lineage') FROM diverged_row WHERE operation = 'source'
+"""
 _WAS_JUST_REBUILT = """
 SELECT true FROM database_history
  WHERE cause = 'rebuild' AND began BETWEEN now() - interval '1 day' AND now() LIMIT 1
@@ -81,7 +84,11 @@ def _rebuild(survey: Survey, say: Callable[[str], None]) -> None:
 
 def _newer_journals() -> str:
     ahead = DriveCoverage.objects.filter(pk__in=holds.current().ahead).order_by("pk")
-    return " ".join(f"{one.pk}:{one.lineage}" for one in ahead)
+    subject = " ".join(f"{one.pk}:{one.lineage}" for one in ahead)
+    # A drive that missed a recovery may need one merge for its mark, and another for its files.
+    if any(one.journal_number is not None for one in ahead):
+        return f"{subject} after {statements.one(_MERGED_JOURNALS)}"
+    return subject
 
 
 def _obstacle(survey: Survey) -> str:

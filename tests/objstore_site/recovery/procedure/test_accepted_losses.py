@@ -12,14 +12,15 @@ from objstore_core.base.errors import ConfigurationError
 from objstore_core.django_helpers import statements
 from objstore_core.tenants import credentials
 from objstore_site.preparation import drive_marks
-from objstore_site.recovery import comparison, procedure
+from objstore_site.recovery import comparison, procedure, unattended
 from storage_nodes.cluster import holds
 from storage_nodes.cluster.marking import is_unknown
-from storage_nodes.formats.shard_name import JournalName
+from storage_nodes.formats.shard_name import NUMBERS_OF_A_YEAR, JournalName
 from storage_nodes.journal import queries
 from storage_nodes.journal.format import START, Encoder, JournalHeader
 from storage_nodes.journal.rebuild import new_history
 from storage_nodes.journal.rebuild.directories import Directory, open_all
+from storage_nodes.models import DivergedRow
 from storage_nodes.node.history_mark import Mark
 from tests.objstore_site.recovery.procedure.test_closing import merge
 from tests.objstore_site.recovery.procedure.test_merging import change
@@ -121,6 +122,13 @@ def test_a_recovery_that_does_not_take_the_gap_in_leaves_its_drive_ahead(source,
     assert copy.sql("SELECT enabled, history_is_in_doubt() FROM access_key") == [(False, False)]
 
 
+def add_file(source, number, lineage):
+    header = JournalHeader(kind="jrn", number=number, after=START, cluster=CLUSTER, lineage=lineage)
+    encoder = Encoder(header)
+    content = encoder.head() + encoder.entry(1, 1, b"{}") + encoder.foot()
+    source.storage.everything[AWAY[0]].shards[JournalName(number, 1, "jrn")] = bytearray(content)
+
+
 def revoke_in_a_gap(source, copy):
     bucket = source.bucket("")
     copy_changes()
@@ -157,10 +165,7 @@ def test_a_file_of_the_databases_own_journal_does_not_hide_the_missed_ones(
         copy.sql("SELECT history_begin('start')")
         make_journal_newer(copy)
     copy.sql(f"UPDATE journal_state SET number = {number}")
-    header = JournalHeader(kind="jrn", number=number, after=START, cluster=CLUSTER, lineage=own)
-    encoder = Encoder(header)
-    content = encoder.head() + encoder.entry(1, 1, b"{}") + encoder.foot()
-    source.storage.everything[AWAY[0]].shards[JournalName(number, 1, "jrn")] = bytearray(content)
+    add_file(source, number, own)
 
     copy.recover(accepts_gaps=True)
 
@@ -178,6 +183,41 @@ def test_a_mark_of_another_journal_does_not_hide_the_missed_files(source, copy, 
     copy.recover()
 
     assert copy.sql("SELECT enabled, history_is_in_doubt() FROM access_key") == [(False, False)]
+
+
+@pytest.mark.parametrize("is_own", [False, True])
+def test_a_later_journal_accounts_for_the_files_only_if_another_database_wrote_it(
+    source, copy, monkeypatch, is_own
+):
+    revoke_in_a_gap(source, copy)
+    copy.sql("UPDATE journal_state SET number = 1 << 25")
+    [later] = copy.column("SELECT lineage FROM journal_state") if is_own else [uuid4()]
+    add_file(source, source.journal()[-1].number + NUMBERS_OF_A_YEAR, later)
+    [history] = copy.column("SELECT id FROM database_history WHERE is_current")
+    monkeypatch.setattr(
+        Directory, "mark", lambda _: Mark(history=history, position=0, lineage=later)
+    )
+    assert start_merges(source)
+
+    result = copy.recover(accepts_gaps=True)
+
+    assert (result.merged is not None) == is_own
+    assert copy.column("SELECT history_is_in_doubt()") == [False]
+
+
+def test_a_cluster_merges_again_for_a_drive_that_a_merge_has_left_ahead(source, copy):
+    revoke_in_a_gap(source, copy)
+    copy.sql("UPDATE drive_coverage SET state = 'ahead'")
+
+    def subject_after_merge_of(lineage):
+        digests = {"lineage": lineage}
+        DivergedRow.objects.create(history=uuid4(), key=[], operation="source", digests=digests)
+        return unattended._newer_journals()
+
+    with copy.in_copy():
+        first, repeated, other = map(subject_after_merge_of, ("first", "first", "other"))
+
+    assert first == repeated != other
 
 
 @pytest.mark.parametrize("lost", ["snapshot", "files", "one file", "listing"])
