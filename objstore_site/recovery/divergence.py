@@ -19,7 +19,7 @@ from storage_nodes.journal.registry import TABLES
 # Where both histories change one of their rows, it is merged column by column.
 MERGED_BY_COLUMN = (*access_tables.IDENTITIES, "tenant", "kms_key", "bucket", "bucket_document")
 # A merge decides about these by what the versions need.
-_LOCATIONS = ("segment", "remote_copy", "database_history")
+LOCATIONS = ("segment", "remote_copy", "database_history")
 
 _OWN_HISTORIES = """
 SELECT id, first_change, lineage FROM database_history o
@@ -67,7 +67,7 @@ _MERGED = """
 INSERT INTO diverged_row (history, table_name, key, operation, digests)
 SELECT (SELECT id FROM database_history WHERE is_current), tbl, key, op,
        CASE WHEN op = 'source' THEN content WHEN tbl = 'version' THEN content -> 'columns' END
-  FROM merged
+  FROM (TABLE merged UNION ALL SELECT tbl, key, 'delete', NULL FROM tombstone) one
 """
 # The recoveries that took in something which this journal lacks.
 _FROM_ELSEWHERE = """
@@ -104,8 +104,11 @@ def own_histories(stage: Staged) -> list[tuple[Any, ...]]:
     return stage.run(_OWN_HISTORIES)
 
 
-def find(stage: Staged) -> None:
-    """Fill the temporary tables `own_change`, `touched` and `base`."""
+def find(stage: Staged) -> bool:
+    """Fill the temporary tables `own_change`, `touched` and `base`.
+
+    Returns whether an earlier recovery took in changes that this journal lacks.
+    """
     journal = stage.journal
     own = own_histories(stage)
     fork, first_change, fork_lineage = own[0] if own else (None, None, None)
@@ -126,19 +129,20 @@ def find(stage: Staged) -> None:
     stage.run(_RECALL, False, elsewhere)
     for name in access_tables.IDENTITIES if elsewhere else ():
         if not any(column.sequence for column in schema.columns(stage.connection, name)):
-            stage.run(_DELETED_THERE.format(table=name, key=_journaled_key(stage, name)))
+            stage.run(_DELETED_THERE.format(table=name, key=journaled_key(stage, name)))
     stage.run(_RECALL, True, histories)
     for name in MERGED_BY_COLUMN:
-        keys = {"key": stage.key(name), "journaled_key": _journaled_key(stage, name)}
+        keys = {"key": stage.key(name), "journaled_key": journaled_key(stage, name)}
         digests = columns.digests_of("coalesce(to_jsonb(t), last.row)")
         stage.run(_BASE.format(table=name, digests=digests, **keys))
     for table in TABLES:
         if table.kind is not None:
-            stage.run(_ROWS.format(table=table.name, key=_journaled_key(stage, table.name)))
+            stage.run(_ROWS.format(table=table.name, key=journaled_key(stage, table.name)))
     stage.run_file("touched_objects.sql")
+    return bool(elsewhere)
 
 
-def _journaled_key(stage: Staged, table: str) -> str:
+def journaled_key(stage: Staged, table: str) -> str:
     names = schema.primary_key(stage.connection, table)
     return ", ".join(f"body #> '{{row,{name}}}'" for name in names)
 
@@ -146,7 +150,7 @@ def _journaled_key(stage: Staged, table: str) -> str:
 def record_undone(stage: Staged) -> None:
     """Record what a restore takes back, so that a later merge does not carry it out again."""
     for table in TABLES:
-        if table.name in (*_LOCATIONS, "part", "extent"):
+        if table.name in (*LOCATIONS, "part", "extent"):
             continue
         names = schema.primary_key(stage.connection, table.name)
         if table.name == "version":

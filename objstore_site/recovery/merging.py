@@ -21,6 +21,7 @@ from objstore_site.recovery import (
     kms_keys,
     locations,
     revocations,
+    tombstones,
 )
 from objstore_site.recovery.protection import revoke_grants
 from objstore_site.recovery.staging import NEVER_BACK, Staged, name_of
@@ -121,13 +122,15 @@ def merge(stage: Staged, *, keeps_both: bool = False) -> Merged:
     `keeps_both` is for a merge that nobody watches, which settles clashing renames by itself.
     """
     result = Merged(reached=stage.report.reached, events_lost=stage.report.events_lost)
-    divergence.find(stage)
+    follows_another = divergence.find(stage)
     routes = kept_replication.prepare(stage)
     kms_keys.combine(stage)
     stage.run(_KEEP_VERSIONING.format(table="bucket", other="later.bucket"))
     stage.run(_KEEP_VERSIONING.format(table="later.bucket", other="bucket"))
     stage.run(_KEEP_RECOVERED_KEYS)
     result.conflicts += keeping_both.objects(stage)
+    if follows_another:
+        tombstones.infer_for_credentials(stage)
     for name in ("versions_prepare.sql", "versions_merge.sql", "versions_apply.sql"):
         stage.run_file(name)
     locations.take_segments(stage, _touched("segment"))
@@ -159,6 +162,7 @@ def merge(stage: Staged, *, keeps_both: bool = False) -> Merged:
     # Only one history can have extended a chain, though both may have delivered its last file.
     stage.take("audit_chain", "t.length > (SELECT length FROM audit_chain WHERE id = t.id)")
     stage.run(_EVENTS)
+    tombstones.record(stage)
     result.versions_added = stage.run(_COUNT, "insert")[0][0]
     result.versions_removed = stage.run(_COUNT, "delete")[0][0]
     return result

@@ -58,6 +58,7 @@ def find(connection: Connection, directories: Sequence[Directory]) -> dict[Direc
             marked is not None
             and marked not in (lineage, *own)
             and last_numbers.get(marked, 0) > missed[-1].number
+            and history.find(directories, lineage=marked) is not None
         )
         found[directory] = Missed(lineage, is_superseded)
     return found

@@ -260,7 +260,8 @@ def _choose(connection: Connection, directories: Sequence[Directory], plan: Plan
     if plan.goes_back:
         return None
     own = {row[0] for row in connection.execute(_JOURNAL_STATE)}
-    for lineage in dict.fromkeys(ahead.values()):
+    missed = missed_files.lineages_to_merge(connection, directories)
+    for lineage in dict.fromkeys([*ahead.values(), *missed.values()]):
         if lineage and lineage not in own and (found := history.find(directories, lineage=lineage)):
             return found
     return None

@@ -210,6 +210,7 @@ def staged(connection: Connection, journal: History) -> Iterator[Staged]:
     stage.run(
         "CREATE TEMP TABLE merged (tbl text, key jsonb, op text, content jsonb) ON COMMIT DROP"
     )
+    stage.run("CREATE TEMP TABLE tombstone (tbl text, key jsonb) ON COMMIT DROP")
     for table in BY_NAME:
         stage.run(f"ALTER TABLE {table} DISABLE TRIGGER USER")
     stage.run(_SOURCE, journal.lineage, journal.last.xid, journal.complete_position)

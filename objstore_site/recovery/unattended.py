@@ -26,7 +26,8 @@ from storage_nodes.models import DriveCoverage
 
 _PRIMARY_WITHIN_S = 240.0
 _MERGED_JOURNALS = """
-SELECT count(DISTINCT digests ->> 'lineage') FROM diverged_row WHERE operation = 'source'
+SELECT count(DISTINCT (digests -> 'lineage', digests -> 'last')) FROM diverged_row
+ WHERE operation = 'source'
 """
 _WAS_JUST_REBUILT = """
 SELECT true FROM database_history

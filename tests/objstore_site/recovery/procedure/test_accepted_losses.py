@@ -122,11 +122,13 @@ def test_a_recovery_that_does_not_take_the_gap_in_leaves_its_drive_ahead(source,
     assert copy.sql("SELECT enabled, history_is_in_doubt() FROM access_key") == [(False, False)]
 
 
-def add_file(source, number, lineage):
-    header = JournalHeader(kind="jrn", number=number, after=START, cluster=CLUSTER, lineage=lineage)
+def add_file(source, number, lineage, kind="jrn"):
+    header = JournalHeader(kind=kind, number=number, after=START, cluster=CLUSTER, lineage=lineage)
     encoder = Encoder(header)
-    content = encoder.head() + encoder.entry(1, 1, b"{}") + encoder.foot()
-    source.storage.everything[AWAY[0]].shards[JournalName(number, 1, "jrn")] = bytearray(content)
+    content = (
+        encoder.head() + encoder.entry(1, 1, b'{"kind":"snapshot","body":{}}') + encoder.foot()
+    )
+    source.storage.everything[AWAY[0]].shards[JournalName(number, 1, kind)] = bytearray(content)
 
 
 def revoke_in_a_gap(source, copy):
@@ -172,37 +174,47 @@ def test_a_file_of_the_databases_own_journal_does_not_hide_the_missed_ones(
     assert copy.column("SELECT enabled FROM access_key") == [False]
 
 
-def test_a_mark_of_another_journal_does_not_hide_the_missed_files(source, copy, monkeypatch):
+@pytest.mark.parametrize("is_passed_over", [False, True])
+def test_a_mark_of_another_journal_does_not_hide_the_missed_files(
+    source, copy, monkeypatch, is_passed_over
+):
     revoke_in_a_gap(source, copy)
     copy.sql("UPDATE journal_state SET number = 1 << 25")
     mark = Mark(history=uuid4(), position=5, lineage=uuid4())
     monkeypatch.setattr(Directory, "mark", lambda _: mark)
 
-    copy.recover(accepts_gaps=True)
-    assert copy.column("SELECT history_is_outdated()") == [True]
-    copy.recover()
+    if is_passed_over:
+        with monkeypatch.context() as patch:
+            patch.setattr(procedure, "_choose", lambda *_: None)  # as if the other came first
+            copy.recover(accepts_gaps=True)
+        assert copy.column("SELECT history_is_outdated()") == [True]
+    copy.recover(accepts_gaps=not is_passed_over)
 
     assert copy.sql("SELECT enabled, history_is_in_doubt() FROM access_key") == [(False, False)]
 
 
-@pytest.mark.parametrize("is_own", [False, True])
-def test_a_later_journal_accounts_for_the_files_only_if_another_database_wrote_it(
-    source, copy, monkeypatch, is_own
+@pytest.mark.parametrize(
+    ("is_own", "kind", "is_superseded"),
+    [(False, "snap", True), (False, "jrn", False), (True, "snap", False)],
+)
+def test_only_a_readable_later_journal_of_another_database_accounts_for_the_files(
+    source, copy, monkeypatch, is_own, kind, is_superseded
 ):
     revoke_in_a_gap(source, copy)
     copy.sql("UPDATE journal_state SET number = 1 << 25")
     [later] = copy.column("SELECT lineage FROM journal_state") if is_own else [uuid4()]
-    add_file(source, source.journal()[-1].number + NUMBERS_OF_A_YEAR, later)
+    add_file(source, source.journal()[-1].number + NUMBERS_OF_A_YEAR, later, kind)
     [history] = copy.column("SELECT id FROM database_history WHERE is_current")
-    monkeypatch.setattr(
-        Directory, "mark", lambda _: Mark(history=history, position=0, lineage=later)
-    )
+    mark = Mark(history=history, position=0, lineage=later)
+    monkeypatch.setattr(Directory, "mark", lambda _: mark)
     assert start_merges(source)
 
     result = copy.recover(accepts_gaps=True)
 
-    assert (result.merged is not None) == is_own
-    assert copy.column("SELECT history_is_in_doubt()") == [False]
+    assert (result.merged is None) == is_superseded
+    assert copy.sql("SELECT enabled, history_is_in_doubt() FROM access_key") == [
+        (is_superseded, False)
+    ]
 
 
 def test_a_cluster_merges_again_for_a_drive_that_a_merge_has_left_ahead(source, copy):

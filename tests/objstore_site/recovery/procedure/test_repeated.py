@@ -125,6 +125,40 @@ def test_what_a_recovery_took_from_another_history_survives_the_next_merge(sourc
     assert revoked not in copy.column("SELECT id FROM access_key")
 
 
+@pytest.mark.parametrize("is_in_snapshot", [False, True])
+def test_what_one_journal_deleted_does_not_return_with_another_that_shares_its_creation(
+    source, copy, is_in_snapshot
+):
+    tenant_without_keys()
+    bucket = source.bucket("")
+    copy.fork(recovered=True)
+    revoked, emptied = new_key(), source.bucket("")
+    source.do(bucket, "put", "deleted", b"1")
+    copy_changes()
+    statements.rows("SELECT history_compare('[]')")
+    with another_history(source):
+        credentials.delete(revoked)
+        source.do(bucket, "delete", "deleted")
+        control.delete(control.get(emptied.bucket).id)
+        if is_in_snapshot:
+            statements.changed("DELETE FROM journal_state")
+            begin()
+        make_journal_newer(copy)
+        assert copy.recover(without=AWAY).merged
+    make_journal_newer(copy)
+    source.do(bucket, "put", "later", b"22")
+    later = new_key()
+
+    assert copy.recover().merged
+
+    keys = copy.column("SELECT id FROM access_key")
+    assert (revoked in keys, later in keys) == (False, True)
+    assert ("later", 2) in copy.versions()
+    if not is_in_snapshot:
+        assert copy.versions() == [("later", 2)]
+        assert copy.column("SELECT name FROM bucket") == [bucket.bucket]
+
+
 @pytest.mark.parametrize("goes_back", [False, True])
 def test_a_file_that_a_rebuild_kept_in_place_is_still_kept(source, copy, monkeypatch, goes_back):
     tenant_without_keys()
