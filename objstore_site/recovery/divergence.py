@@ -19,7 +19,7 @@ from storage_nodes.journal.registry import TABLES
 # Where both histories change one of their rows, it is merged column by column.
 MERGED_BY_COLUMN = (*access_tables.IDENTITIES, "tenant", "kms_key", "bucket", "bucket_document")
 # A merge decides about these by what the versions need.
-LOCATIONS = ("segment", "remote_copy", "database_history")
+_LOCATIONS = ("segment", "remote_copy", "database_history")
 
 _OWN_HISTORIES = """
 SELECT id, first_change, lineage FROM database_history o
@@ -67,7 +67,7 @@ _MERGED = """
 INSERT INTO diverged_row (history, table_name, key, operation, digests)
 SELECT (SELECT id FROM database_history WHERE is_current), tbl, key, op,
        CASE WHEN op = 'source' THEN content WHEN tbl = 'version' THEN content -> 'columns' END
-  FROM (TABLE merged UNION ALL SELECT tbl, key, 'delete', NULL FROM tombstone) one
+  FROM (TABLE merged UNION ALL SELECT tbl, key, 'tombstone', NULL FROM tombstone) one
 """
 # The recoveries that took in something which this journal lacks.
 _FROM_ELSEWHERE = """
@@ -150,7 +150,7 @@ def journaled_key(stage: Staged, table: str) -> str:
 def record_undone(stage: Staged) -> None:
     """Record what a restore takes back, so that a later merge does not carry it out again."""
     for table in TABLES:
-        if table.name in (*LOCATIONS, "part", "extent"):
+        if table.name in (*_LOCATIONS, "part", "extent"):
             continue
         names = schema.primary_key(stage.connection, table.name)
         if table.name == "version":

@@ -130,7 +130,7 @@ def merge(stage: Staged, *, keeps_both: bool = False) -> Merged:
     stage.run(_KEEP_RECOVERED_KEYS)
     result.conflicts += keeping_both.objects(stage)
     if follows_another:
-        tombstones.infer_for_credentials(stage)
+        result.conflicts += tombstones.apply(stage)
     for name in ("versions_prepare.sql", "versions_merge.sql", "versions_apply.sql"):
         stage.run_file(name)
     locations.take_segments(stage, _touched("segment"))

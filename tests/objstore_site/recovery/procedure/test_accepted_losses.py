@@ -126,7 +126,9 @@ def add_file(source, number, lineage, kind="jrn"):
     header = JournalHeader(kind=kind, number=number, after=START, cluster=CLUSTER, lineage=lineage)
     encoder = Encoder(header)
     content = (
-        encoder.head() + encoder.entry(1, 1, b'{"kind":"snapshot","body":{}}') + encoder.foot()
+        encoder.head()
+        + encoder.entry(1, 1, b'{"kind":"snapshot","body":{"visible":"1:1:"}}')
+        + encoder.foot()
     )
     source.storage.everything[AWAY[0]].shards[JournalName(number, 1, kind)] = bytearray(content)
 

@@ -131,15 +131,20 @@ def test_what_one_journal_deleted_does_not_return_with_another_that_shares_its_c
 ):
     tenant_without_keys()
     bucket = source.bucket("")
+    user = credentials.find_key(bucket.access_key).user
+
+    def key_with_a_chosen_id():
+        return credentials.issue_key(user, key_id="chosen-twice").access_key
+
     copy.fork(recovered=True)
-    revoked, emptied = new_key(), source.bucket("")
+    revoked = new_key()
     source.do(bucket, "put", "deleted", b"1")
     copy_changes()
     statements.rows("SELECT history_compare('[]')")
     with another_history(source):
         credentials.delete(revoked)
         source.do(bucket, "delete", "deleted")
-        control.delete(control.get(emptied.bucket).id)
+        credentials.delete(key_with_a_chosen_id())
         if is_in_snapshot:
             statements.changed("DELETE FROM journal_state")
             begin()
@@ -147,16 +152,16 @@ def test_what_one_journal_deleted_does_not_return_with_another_that_shares_its_c
         assert copy.recover(without=AWAY).merged
     make_journal_newer(copy)
     source.do(bucket, "put", "later", b"22")
-    later = new_key()
+    later = key_with_a_chosen_id()
 
-    assert copy.recover().merged
+    conflicts = copy.recover().merged.conflicts
 
-    keys = copy.column("SELECT id FROM access_key")
-    assert (revoked in keys, later in keys) == (False, True)
+    keys = dict(copy.sql("SELECT id, enabled FROM access_key"))
+    assert (keys.get(revoked), keys[later]) == (False if is_in_snapshot else None, True)
     assert ("later", 2) in copy.versions()
+    assert [revoked in text for text in conflicts] == [True] * is_in_snapshot
     if not is_in_snapshot:
         assert copy.versions() == [("later", 2)]
-        assert copy.column("SELECT name FROM bucket") == [bucket.bucket]
 
 
 @pytest.mark.parametrize("goes_back", [False, True])
