@@ -39,7 +39,7 @@ _SOURCE = """
 INSERT INTO merged
 SELECT 'database_history', jsonb_build_array(id), 'source',
        jsonb_build_object('position', position, 'lineage', %s::uuid, 'last', %s::bigint,
-                          'reached', %s::bigint)
+                          'reached', %s::bigint, 'at', nullif(%s::text, ''))
   FROM later.database_history WHERE is_current
 """
 _HOMELESS = "SELECT EXISTS (SELECT FROM version WHERE bucket_id NOT IN (SELECT id FROM bucket))"
@@ -213,7 +213,8 @@ def staged(connection: Connection, journal: History) -> Iterator[Staged]:
     stage.run("CREATE TEMP TABLE tombstone (tbl text, key jsonb) ON COMMIT DROP")
     for table in BY_NAME:
         stage.run(f"ALTER TABLE {table} DISABLE TRIGGER USER")
-    stage.run(_SOURCE, journal.lineage, journal.last.xid, journal.complete_position)
+    end = journal.last.xid, journal.complete_position, stage.report.reached
+    stage.run(_SOURCE, journal.lineage, *end)
     with schema.cached():  # disabling the triggers has locked the tables
         _take_newest(stage)  # first, because the trusted time decides which locks hold
         stage.run_file("missed_deletes.sql")

@@ -14,7 +14,13 @@ from storage_nodes.journal import schema
 from storage_nodes.journal.access_tables import IDENTITIES, SWITCHES
 from storage_nodes.journal.registry import BY_NAME
 
-_CREDENTIALS = ("access_key", "api_token", "ssh_key", "auth_user")
+# The column with the time of each one's creation.
+_CREDENTIALS = {
+    "access_key": "created",
+    "api_token": "created",
+    "ssh_key": "created",
+    "auth_user": "date_joined",
+}
 _EVENTS = "event e, LATERAL (SELECT e.payload -> 'body' AS body) one"
 # Beyond this transaction, the journal has changes that no merged journal can have seen.
 _SHARED = """least((SELECT xid FROM shared_until), (
@@ -43,10 +49,27 @@ DELETE FROM touched WHERE op = 'tombstone' AND tbl = 'version' AND key IN (
     SELECT jsonb_build_array(body -> 'id') FROM {_EVENTS}
      WHERE e.kind IN ('put', 'complete', 'marker') AND e.xid > {_SHARED})
 """
-_MAY_BE_REVOKED = f"""
-{{key}} NOT IN (SELECT key FROM ({_ROW_EVENTS}) created WHERE xid > {_SHARED})
-AND NOT EXISTS (SELECT FROM {{table}} o WHERE o.id = t.id)
-AND NOT EXISTS (SELECT FROM touched WHERE tbl = '{{table}}' AND touched.key = {{key}})
+# An operator's recovery may have brought deleted versions back on purpose.
+_VERSIONS_RESTORED = """
+DELETE FROM touched WHERE op = 'tombstone' AND tbl = 'version' AND EXISTS (
+    SELECT FROM later.database_history t WHERE number > 0 AND cause IN ('restore', 'reconcile')
+       AND NOT EXISTS (SELECT FROM database_history o WHERE o.id = t.id))
+"""
+# The margin is for the hosts' clocks. An earlier release did not record the time.
+_END_OF_MERGED = """(
+    SELECT max(coalesce((digests ->> 'at')::timestamptz, 'infinity')) + interval '5 minutes'
+      FROM diverged_row WHERE operation = 'source')"""
+# As an undone update, it stays disabled if the same journal is merged again.
+_DISABLE_DOUBTFUL = f"""
+WITH disabled AS (
+    UPDATE later.{{table}} t SET {{switch}} = {{off}}
+     WHERE {{switch}} <> {{off}} AND t.{{created}} <= {_END_OF_MERGED}
+       AND {{key}} NOT IN (SELECT key FROM ({_ROW_EVENTS}) created WHERE xid > {_SHARED})
+       AND NOT EXISTS (SELECT FROM {{table}} o WHERE o.id = t.id)
+       AND NOT EXISTS (SELECT FROM touched WHERE tbl = '{{table}}' AND touched.key = {{key}})
+    RETURNING {{key}} AS key, to_jsonb(t) AS row
+), noted AS (INSERT INTO merged SELECT '{{table}}', key, 'undone update' FROM disabled)
+SELECT row FROM disabled
 """
 
 
@@ -62,29 +85,28 @@ def record(stage: Staged) -> None:
 def apply(stage: Staged) -> list[str]:
     """Before a later merge: count those deletes as the database's own. Returns the conflicts."""
     stage.run(_VERSIONS_CREATED_AGAIN)
+    stage.run(_VERSIONS_RESTORED)
     for table in IDENTITIES:
         _run(stage, _ROWS_CREATED_AGAIN, table, "insert")
     stage.run("UPDATE touched SET op = 'delete' WHERE op = 'tombstone'")
-    return [text for table in _CREDENTIALS for text in _disable_doubtful(stage, table)]
+    return _disable_doubtful(stage)
 
 
-def _disable_doubtful(stage: Staged, table: str) -> list[str]:
+def _disable_doubtful(stage: Staged) -> list[str]:
     """A snapshot may have hidden a delete, so only provably new credentials stay usable."""
-    switch = next(((name, off) for one, name, off in SWITCHES if one == table), None)
-    if switch is None:
-        action, outcome = "DELETE FROM later.{table} t WHERE", "left out"
-    else:
-        name, off = switch
-        action = f"UPDATE later.{{table}} t SET {name} = {off} WHERE {name} <> {off} AND"
-        outcome = "disabled"
-    rows = _run(stage, f"{action} {_MAY_BE_REVOKED} RETURNING to_jsonb(t)", table, "insert")
+    switches = {table: {"switch": name, "off": off} for table, name, off in SWITCHES}
     return [
-        f"The {table.replace('_', ' ')} {name_of(row)} is {outcome}, because the history that was"
+        f"The {table.replace('_', ' ')} {name_of(row)} is disabled, because the history that was"
         " merged before may have deleted it."
-        for (row,) in rows
+        for table, created in _CREDENTIALS.items()
+        for (row,) in _run(
+            stage, _DISABLE_DOUBTFUL, table, "insert", created=created, **switches[table]
+        )
     ]
 
 
-def _run(stage: Staged, statement: str, table: str, operation: str) -> list[tuple[Any, ...]]:
-    keys = {"key": stage.key(table), "journaled_key": journaled_key(stage, table)}
-    return stage.run(statement.format(table=table, kind=BY_NAME[table].kind, **keys), operation)
+def _run(
+    stage: Staged, statement: str, table: str, operation: str, **names: object
+) -> list[tuple[Any, ...]]:
+    names |= {"key": stage.key(table), "journaled_key": journaled_key(stage, table)}
+    return stage.run(statement.format(table=table, kind=BY_NAME[table].kind, **names), operation)

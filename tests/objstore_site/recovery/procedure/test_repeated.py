@@ -154,7 +154,9 @@ def test_what_one_journal_deleted_does_not_return_with_another_that_shares_its_c
     source.do(bucket, "put", "later", b"22")
     later = key_with_a_chosen_id()
 
-    conflicts = copy.recover().merged.conflicts
+    conflicts = copy.recover(without=AWAY).merged.conflicts
+    make_journal_newer(copy)
+    assert copy.recover().merged  # the same journal again
 
     keys = dict(copy.sql("SELECT id, enabled FROM access_key"))
     assert (keys.get(revoked), keys[later]) == (False if is_in_snapshot else None, True)
@@ -162,6 +164,28 @@ def test_what_one_journal_deleted_does_not_return_with_another_that_shares_its_c
     assert [revoked in text for text in conflicts] == [True] * is_in_snapshot
     if not is_in_snapshot:
         assert copy.versions() == [("later", 2)]
+
+
+def test_an_earlier_merge_takes_nothing_that_was_restored_or_created_after_it(source, copy):
+    tenant_without_keys()
+    bucket = source.bucket("")
+    copy.fork(recovered=True)
+    source.do(bucket, "put", "restored", b"1")
+    with another_history(source):
+        source.do(bucket, "delete", "restored")
+        make_journal_newer(copy)
+        assert copy.recover(without=AWAY).merged
+    make_journal_newer(copy)
+    key = new_key()
+    statements.changed("UPDATE access_key SET created = now() + '1 hour' WHERE id = %s", key)
+    statements.rows("SELECT history_begin('restore')")
+    statements.changed("DELETE FROM journal_state")
+    begin()
+
+    assert not copy.recover().merged.conflicts
+
+    assert copy.versions() == [("restored", 1)]
+    assert dict(copy.sql("SELECT id, enabled FROM access_key"))[key]
 
 
 @pytest.mark.parametrize("goes_back", [False, True])
