@@ -53,7 +53,7 @@ DELETE FROM touched WHERE op = 'tombstone' AND tbl = 'version' AND key IN (
 _VERSIONS_RESTORED = """
 DELETE FROM touched WHERE op = 'tombstone' AND tbl = 'version' AND EXISTS (
     SELECT FROM later.database_history t WHERE number > 0 AND cause IN ('restore', 'reconcile')
-       AND NOT EXISTS (SELECT FROM database_history o WHERE o.id = t.id))
+       AND NOT EXISTS (SELECT FROM database_history o WHERE (o.id, o.cause) = (t.id, t.cause)))
 """
 # The margin is for the hosts' clocks. An earlier release did not record the time.
 _END_OF_MERGED = """(
@@ -70,6 +70,12 @@ WITH disabled AS (
     RETURNING {{key}} AS key, to_jsonb(t) AS row
 ), noted AS (INSERT INTO merged SELECT '{{table}}', key, 'undone update' FROM disabled)
 SELECT row FROM disabled
+"""
+# Otherwise a repeated merge would take the difference for a conflict.
+_DISABLE_AGAIN = """
+UPDATE later.{table} t SET {switch} = {off} FROM {table} o, diverged_row r
+ WHERE o.id = t.id AND o.{switch} = {off}
+   AND (r.table_name, r.key, r.operation) = ('{table}', {key}, 'undone update')
 """
 
 
@@ -95,14 +101,16 @@ def apply(stage: Staged) -> list[str]:
 def _disable_doubtful(stage: Staged) -> list[str]:
     """A snapshot may have hidden a delete, so only provably new credentials stay usable."""
     switches = {table: {"switch": name, "off": off} for table, name, off in SWITCHES}
-    return [
-        f"The {table.replace('_', ' ')} {name_of(row)} is disabled, because the history that was"
-        " merged before may have deleted it."
-        for table, created in _CREDENTIALS.items()
-        for (row,) in _run(
-            stage, _DISABLE_DOUBTFUL, table, "insert", created=created, **switches[table]
-        )
-    ]
+    conflicts = []
+    for table, created in _CREDENTIALS.items():
+        stage.run(_DISABLE_AGAIN.format(table=table, key=stage.key(table), **switches[table]))
+        rows = _run(stage, _DISABLE_DOUBTFUL, table, "insert", created=created, **switches[table])
+        conflicts += [
+            f"The {table.replace('_', ' ')} {name_of(row)} is disabled, because the history that"
+            " was merged before may have deleted it."
+            for (row,) in rows
+        ]
+    return conflicts
 
 
 def _run(

@@ -156,7 +156,7 @@ def test_what_one_journal_deleted_does_not_return_with_another_that_shares_its_c
 
     conflicts = copy.recover(without=AWAY).merged.conflicts
     make_journal_newer(copy)
-    assert copy.recover().merged  # the same journal again
+    assert not copy.recover().merged.conflicts  # the same journal again
 
     keys = dict(copy.sql("SELECT id, enabled FROM access_key"))
     assert (keys.get(revoked), keys[later]) == (False if is_in_snapshot else None, True)
