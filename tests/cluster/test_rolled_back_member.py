@@ -149,8 +149,10 @@ def test_a_standby_that_has_diverged_without_changes_never_streams_onto_its_page
 
     confirming.start(wait=False)
 
+    log = Home(confirming.home).logs / "agent.log"
+    wait_for(lambda: "has no changes to merge" in log.read_text(), "its comparison", within_s=240)
+    # Only now begin the two minutes for which a standby may try to stream before it is cloned.
     assert cluster.settled().view.roster.epoch == 0
-    assert "has no changes to merge" in (Home(confirming.home).logs / "agent.log").read_text()
 
 
 def test_a_primary_that_etcd_knows_to_have_gone_back_waits_for_that_standby(cluster):
