@@ -167,11 +167,7 @@ def run(
         journal = None if plan.discards else _choose(connection, directories, plan)
         missed = {} if plan.discards else missed_files.lineages_to_merge(connection, directories)
         stage = None if journal is None else _take_in(connection, journal, plan, result)
-        # The marks of other histories remain; only a merge of their own may accept them.
-        others = [] if plan.discards else _of_other_histories(connection, directories, journal)
-        if plan.cause == AUTOMATIC:
-            marks = new_history.uncovered(connection, directories)
-            others += [one for one, mark in marks.items() if mark.position == UNREADABLE]
+        others = _left_ahead(connection, directories, journal, plan)
         accepted = [one for one in directories if one not in others]
         missed = {one: lineage for one, lineage in missed.items() if one in accepted}
         waiting, unreadable = _still_missed(directories, missed, journal)
@@ -218,6 +214,17 @@ def run(
         )
         result.outcome.notes += notes
     return result
+
+
+def _left_ahead(
+    connection: Connection, directories: Sequence[Directory], merged: History | None, plan: Plan
+) -> list[Directory]:
+    """The marks of other histories remain; only a merge of their own may accept them."""
+    others = [] if plan.discards else _of_other_histories(connection, directories, merged)
+    if plan.cause == AUTOMATIC:
+        marks = new_history.uncovered(connection, directories)
+        others += [one for one, mark in marks.items() if mark.position == UNREADABLE]
+    return others
 
 
 def _take_in(connection: Connection, journal: History, plan: Plan, result: Result) -> Staged:
