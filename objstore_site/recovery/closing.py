@@ -25,7 +25,7 @@ _SETTINGS = (
     "account_user", "access_key", "account_metadata", "iam_group", "iam_role", "iam_policy",
     "iam_oidc_provider", "iam_service_account", "event_target", "remote",
 )  # fmt: skip
-_HOUSEKEEPING = {
+HOUSEKEEPING = {
     "revision", "created", "changed", "policy_changed", "needs_lease", "last_started", "last_rows",
     "is_objstore",
 }  # fmt: skip
@@ -59,7 +59,7 @@ def note(
     """Record that the journal's `row` lost a collision, in these columns if they are known."""
     if table not in _SETTINGS or row.get("kind") in (CONFLICT, directory.ROLE):
         return
-    ignored = _HOUSEKEEPING | set(BY_NAME[table].ignore)
+    ignored = HOUSEKEEPING | set(BY_NAME[table].ignore)
     owner = row["id"] if table in ("bucket", "tenant") else row.get("bucket_id")
     owner = owner or row.get("tenant_id")
     if table in ("access_key", "iam_service_account"):

@@ -66,7 +66,8 @@ SELECT '{table}', last.key, {digests} || coalesce(replaced.digests, '{{}}')
 _MERGED = """
 INSERT INTO diverged_row (history, table_name, key, operation, digests)
 SELECT (SELECT id FROM database_history WHERE is_current), tbl, key, op,
-       CASE WHEN op = 'source' THEN content WHEN tbl = 'version' THEN content -> 'columns' END
+       CASE WHEN op IN ('source', 'since') THEN content
+            WHEN tbl = 'version' THEN content -> 'columns' END
   FROM (TABLE merged UNION ALL SELECT tbl, key, 'tombstone', NULL FROM tombstone) one
 """
 # The recoveries that took in something which this journal lacks.
@@ -82,6 +83,10 @@ SELECT table_name, key, replace(operation, 'undone ', ''),
        ARRAY(SELECT jsonb_array_elements_text(digests))
   FROM diverged_row WHERE operation <> 'source'
    AND starts_with(operation, 'undone ') = %s AND history = ANY (%s::uuid[])
+"""
+# See `doubtful_access` for the operation `since`, which is no change.
+_EARLIER = """
+CREATE TEMP TABLE earlier ON COMMIT DROP AS TABLE touched; DELETE FROM touched WHERE op = 'since'
 """
 # Such a row came from the time that both histories share.
 _DELETED_THERE = """
@@ -105,7 +110,7 @@ def own_histories(stage: Staged) -> list[tuple[Any, ...]]:
 
 
 def find(stage: Staged) -> bool:
-    """Fill the temporary tables `own_change`, `touched` and `base`.
+    """Fill the temporary tables `own_change`, `touched`, `earlier` and `base`.
 
     Returns whether an earlier recovery took in changes that this journal lacks.
     """
@@ -127,6 +132,7 @@ def find(stage: Staged) -> bool:
     reached = str(journal.lineage), journal.last.xid
     elsewhere = [row[0] for row in stage.run(_FROM_ELSEWHERE, histories, *reached)]
     stage.run(_RECALL, False, elsewhere)
+    stage.run(_EARLIER)
     for name in access_tables.IDENTITIES if elsewhere else ():
         if not any(column.sequence for column in schema.columns(stage.connection, name)):
             stage.run(_DELETED_THERE.format(table=name, key=journaled_key(stage, name)))

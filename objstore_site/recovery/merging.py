@@ -16,15 +16,17 @@ from objstore_site.recovery import (
     closing,
     columns,
     divergence,
+    doubtful_access,
     keeping_both,
     kept_replication,
     kms_keys,
     locations,
     revocations,
     tombstones,
+    withholding,
 )
 from objstore_site.recovery.protection import revoke_grants
-from objstore_site.recovery.staging import NEVER_BACK, Staged, name_of
+from objstore_site.recovery.staging import NEVER_BACK, Staged, describe
 from storage_nodes.journal import access_tables, schema
 from storage_nodes.journal.registry import BY_NAME, TABLES
 
@@ -100,7 +102,6 @@ SELECT kind, bucket_id::text, body FROM later.bucket_document
  WHERE kind IN {access_tables.DOCUMENTS}
 """
 _SET_DOCUMENT = "UPDATE bucket_document SET body = %s WHERE kind = %s AND bucket_id = %s"
-_BUCKET_NAME = "SELECT name FROM bucket WHERE id = %s"
 _COUNT = "SELECT count(*) FROM merged WHERE tbl = 'version' AND op = %s"
 
 
@@ -130,7 +131,8 @@ def merge(stage: Staged, *, keeps_both: bool = False) -> Merged:
     stage.run(_KEEP_RECOVERED_KEYS)
     result.conflicts += keeping_both.objects(stage)
     if follows_another:
-        result.conflicts += tombstones.apply(stage)
+        tombstones.apply(stage)
+        withholding.prepare(stage)
     for name in ("versions_prepare.sql", "versions_merge.sql", "versions_apply.sql"):
         stage.run_file(name)
     locations.take_segments(stage, _touched("segment"))
@@ -162,7 +164,10 @@ def merge(stage: Staged, *, keeps_both: bool = False) -> Merged:
     # Only one history can have extended a chain, though both may have delivered its last file.
     stage.take("audit_chain", "t.length > (SELECT length FROM audit_chain WHERE id = t.id)")
     stage.run(_EVENTS)
+    if follows_another:
+        result.conflicts += withholding.apply(stage)
     tombstones.record(stage)
+    doubtful_access.record(stage)
     result.versions_added = stage.run(_COUNT, "insert")[0][0]
     result.versions_removed = stage.run(_COUNT, "delete")[0][0]
     return result
@@ -235,7 +240,7 @@ def _merge_table(stage: Staged, table: str) -> list[str]:
 
 
 def _changed_twice(stage: Staged, table: str, row: dict[str, Any], lost: set[str]) -> str:
-    subject = _describe(stage, table, row)
+    subject = describe(stage, table, row)
     text = f"Both histories changed the {subject}; this database's change stays."
     if "inline_policies" in row:
         text += " The other's removals and denials count too."
@@ -244,7 +249,7 @@ def _changed_twice(stage: Staged, table: str, row: dict[str, Any], lost: set[str
 
 
 def _created_twice(stage: Staged, table: str, row: dict[str, Any]) -> str:
-    text = f"Both histories created the {_describe(stage, table, row)}; this database's stays."
+    text = f"Both histories created the {describe(stage, table, row)}; this database's stays."
     closing.note(stage, table, row, text)
     return text
 
@@ -258,12 +263,6 @@ def _keep_denials(stage: Staged, kind: str, bucket_id: str, theirs: str) -> list
             stage.run(_SET_DOCUMENT, body, kind, bucket_id)
             return [f"The {kind} of the bucket {name} also has the other history's denials now."]
     return []
-
-
-def _describe(stage: Staged, table: str, row: dict[str, Any]) -> str:
-    if table == "bucket_document" and (found := stage.run(_BUCKET_NAME, row["bucket_id"])):
-        return f"{row['kind']} of the bucket {found[0][0]}"
-    return f"{table.replace('_', ' ')} {name_of(row)}"
 
 
 def _renumber(stage: Staged, table: str) -> None:

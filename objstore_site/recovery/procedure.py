@@ -94,7 +94,7 @@ class Result:
     protected: protection.Protected | None = None
     gaps: list[str] = field(default_factory=list)
     outcome: reconcile.Outcome | None = None
-    # What an automatic merge has closed, and how to reopen it.
+    # What the merge has closed, and how to reopen it.
     closed: list[str] = field(default_factory=list)
 
 
@@ -201,8 +201,8 @@ def run(
                 connection.execute(_RECORD_IS_PARTIAL)
             divergence.remember_merge(connection)
         connection.execute("SELECT repeat_recovered_deletes()")  # a closed bucket would take none
-        if plan.cause == AUTOMATIC and stage:
-            result.closed = closing.close(connection, stage.conflicts, stage.disputed_rights)
+        if stage:
+            result.closed = _close_for_review(stage, plan)
         connection.execute(_EXPIRE_CURSORS)
         if not plan.restores_access:
             connection.execute(_END_SESSIONS)
@@ -214,6 +214,14 @@ def run(
         )
         result.outcome.notes += notes
     return result
+
+
+def _close_for_review(stage: Staged, plan: Plan) -> list[str]:
+    """An operator who runs a merge reviews its collisions, but a doubtful grant must not work."""
+    found, rights = stage.doubts, stage.doubtful_rights
+    if plan.cause == AUTOMATIC:
+        found, rights = stage.conflicts + found, stage.disputed_rights + rights
+    return closing.close(stage.connection, found, rights) if found or rights else []
 
 
 def _left_ahead(

@@ -34,6 +34,7 @@ def to_dict(result: Result) -> dict[str, Any]:
         **asdict(result.protected or Protected()),
         "rolled_forward": result.merged and asdict(result.merged),
         "gaps": result.gaps,
+        "closed": result.closed,
     }
 
 

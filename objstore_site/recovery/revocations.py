@@ -65,7 +65,7 @@ def keep(stage: Staged, table: str, loser: dict[str, Any], columns: Collection[s
         texts.append(
             f"The {table.replace('_', ' ')} {loser['id']} gets the earlier expiry, {until}."
         )
-    if table == "access_key" and "secret" in lost and _has_other_secret(stage, loser):
+    if table == "access_key" and "secret" in lost and has_other_secret(stage, loser):
         texts += _disable(stage, loser["id"], "secret")
     elif table == "iam_service_account" and _has_other_rights(stage, table, loser, lost):
         texts += _disable(stage, loser["key_id"], "policy")
@@ -98,7 +98,7 @@ def _has_other_rights(
     return any(own[name] != lost[name] for (own,) in rows for name in lost.keys() & _RIGHTS)
 
 
-def _has_other_secret(stage: Staged, loser: dict[str, Any]) -> bool:
+def has_other_secret(stage: Staged, loser: dict[str, Any]) -> bool:
     """Compares plaintexts, because a rotation of the master key changes every stored secret."""
     column, key_id = sealed_column(AccessKey, "secret"), loser["id"]
     theirs = bytes.fromhex(loser["secret"].removeprefix("\\x"))

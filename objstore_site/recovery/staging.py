@@ -12,6 +12,7 @@ from pathlib import Path
 from typing import Any, NamedTuple
 
 from psycopg.errors import UniqueViolation
+from psycopg.types.json import Jsonb
 
 from objstore_core.base.db.conninfo import Connection
 from objstore_core.base.errors import ConfigurationError
@@ -42,6 +43,20 @@ SELECT 'database_history', jsonb_build_array(id), 'source',
                           'reached', %s::bigint, 'at', nullif(%s::text, ''))
   FROM later.database_history WHERE is_current
 """
+_USER_NAME = "(SELECT username FROM auth_user WHERE id = t.user_id)"
+_GROUP_NAME = "(SELECT name FROM auth_group WHERE id = t.group_id)"
+_PERMISSION = "'permission ' || (SELECT codename FROM auth_permission WHERE id = t.permission_id)"
+_BY_PARENTS = {
+    "bucket_document": "t.kind || ' of the bucket '"
+    " || (SELECT name FROM bucket WHERE id = t.bucket_id)",
+    "iam_membership": "'membership of ' || (SELECT name FROM account_user WHERE id = t.user_id)"
+    " || ' in ' || (SELECT name FROM iam_group WHERE id = t.group_id)",
+    "auth_user_groups": f"'membership of ' || {_USER_NAME} || ' in ' || {_GROUP_NAME}",
+    "auth_user_user_permissions": f"{_PERMISSION} || ' of ' || {_USER_NAME}",
+    "auth_group_permissions": f"{_PERMISSION} || ' of ' || {_GROUP_NAME}",
+    "temp_url_key": "'temporary URL key of ' || coalesce((SELECT name FROM bucket"
+    " WHERE id = t.bucket_id), (SELECT name FROM tenant WHERE id = t.tenant_id))",
+}
 _HOMELESS = "SELECT EXISTS (SELECT FROM version WHERE bucket_id NOT IN (SELECT id FROM bucket))"
 _WITH_PARENTS = """
 SELECT DISTINCT conrelid::regclass::text FROM pg_constraint
@@ -67,6 +82,9 @@ class Staged:
         self.conflicts: list[Conflict] = []
         # The users, groups, roles and policies that may keep a right which one history revoked.
         self.disputed_rights: list[str] = []
+        # As the two above, but for a review even if an operator runs the merge.
+        self.doubts: list[Conflict] = []
+        self.doubtful_rights: list[str] = []
 
     def run(self, statement: str, *parameters: object) -> list[tuple[Any, ...]]:
         cursor = self.connection.execute(statement.encode(), parameters or None)
@@ -200,6 +218,15 @@ def name_of(row: dict[str, Any]) -> str:
         return str(row["id"])  # an access key
     fields = ("name", "username", "kind", "path", "id", "key_id", "tenant_id")
     return str(next((row[name] for name in fields if row.get(name)), ""))
+
+
+def describe(stage: Staged, table: str, row: dict[str, Any]) -> str:
+    """The kind and name of a row. One that has no name is described by its parents."""
+    if table in _BY_PARENTS:
+        named = f"jsonb_populate_record(NULL::{table}, %s) t"
+        if text := stage.run(f"SELECT {_BY_PARENTS[table]} FROM {named}", Jsonb(row))[0][0]:
+            return str(text)
+    return f"{table.replace('_', ' ')} {name_of(row)}"
 
 
 @contextmanager
