@@ -63,7 +63,7 @@ class DriveCoverage(models.Model):
 
 
 class DivergedRow(models.Model):
-    """What a recovery changed or found, kept while a drive may return with another history."""
+    """What a recovery changed or found, kept while another history can still be merged."""
 
     id = models.BigAutoField(primary_key=True)
     history = models.UUIDField(help_text="The history that the recovery began")

@@ -1,7 +1,7 @@
 """Which rows this database has changed that another history does not know of.
 
 They come from the table `change`, which is not trimmed while a drive is in doubt. A recovery
-writes no such rows, so it leaves its own changes in `diverged_row` for that time.
+writes no such rows, so it leaves its own changes in `diverged_row`, which is trimmed with it.
 """
 
 from __future__ import annotations
@@ -21,6 +21,12 @@ MERGED_BY_COLUMN = (*access_tables.IDENTITIES, "tenant", "kms_key", "bucket", "b
 # A merge decides about these by what the versions need.
 _LOCATIONS = ("segment", "remote_copy", "database_history")
 
+_CHANGES_ARE_GONE = (
+    "This database no longer has all of its changes since the histories diverged, so they cannot be"
+    " merged. Nothing was changed. `objstore reconcile --discard` moves the other history's files"
+    " to quarantine instead."
+)
+
 _OWN_HISTORIES = """
 SELECT id, first_change, lineage FROM database_history o
  WHERE number > 0 AND NOT EXISTS (SELECT FROM later.database_history t WHERE t.id = o.id)
@@ -31,11 +37,31 @@ SELECT EXISTS (SELECT FROM change WHERE kind = 'configuration'
     AND body @> jsonb_build_object('table', 'database_history', 'operation', 'insert',
                                    'row', jsonb_build_object('id', %s::uuid)))
 """
+# The last shared history, if this database has more of it than the other had when it began a new
+# lineage. A mark that a recovery has only accepted does not count.
+_LONGER_HERE = """
+WITH shared AS (
+    SELECT id, t.number, t.position, o.position AS own_position, o.first_change
+      FROM later.database_history t JOIN database_history o USING (id)
+     WHERE t.number > 0 AND o.number > 0 ORDER BY t.number DESC LIMIT 1
+), following AS (
+    SELECT t.number, t.lineage, lead(t.lineage, 1, %s::uuid) OVER (ORDER BY t.number) AS next
+      FROM later.database_history t, shared WHERE t.number > shared.number ORDER BY 1 LIMIT 1
+)
+SELECT id, position, first_change FROM shared, following
+ WHERE lineage IS DISTINCT FROM next AND position < least(own_position, (
+    SELECT min((digests #>> '{}')::bigint) FROM diverged_row r
+     WHERE operation = 'accepted' AND r.key = jsonb_build_array(shared.id)))
+"""
+_REACHES_BACK = """
+SELECT EXISTS (SELECT FROM change WHERE xid <= %s::text::xid8 AND id < coalesce(%s, id + 1))
+"""
 # Within the journal's own lineage, transaction ids tell what its files lack.
 _OWN_CHANGES = """
 INSERT INTO own_change
 SELECT id, kind, bucket_id, key, body - 'extents', body ? 'extents', former FROM change c
- WHERE (id >= %s OR %s AND (xid, id) > (%s::text::xid8, %s)
+ WHERE (id >= %s OR xid > %s::text::xid8 AND id >= %s
+                 OR %s AND (xid, id) > (%s::text::xid8, %s)
                        AND NOT pg_visible_in_snapshot(xid, %s::pg_snapshot))
    AND NOT EXISTS (SELECT FROM event e WHERE (e.xid, e.id) = (c.xid::text::bigint, c.id)
                                          AND (e.payload ->> 'at')::timestamptz = c.at)
@@ -117,20 +143,19 @@ def find(stage: Staged) -> bool:
     journal = stage.journal
     own = own_histories(stage)
     fork, first_change, fork_lineage = own[0] if own else (None, None, None)
+    histories = [row[0] for row in own]
+    reached = str(journal.lineage), journal.last.xid
+    elsewhere = [row[0] for row in stage.run(_FROM_ELSEWHERE, histories, *reached)]
+    shared, *tail = next(iter(stage.run(_LONGER_HERE, journal.lineage)), (None, None, None))
     if fork and not stage.run(HAS_BEGINNING, fork)[0][0]:
-        raise ConfigurationError(
-            "This database no longer has all of its changes since the histories diverged, so they"
-            " cannot be merged. Nothing was changed. `objstore reconcile --discard` moves the"
-            " other history's files to quarantine instead."
-        )
+        raise ConfigurationError(_CHANGES_ARE_GONE)
+    if shared and not elsewhere and not _has_changes_after(stage, shared, tail[0], first_change):
+        raise ConfigurationError(_CHANGES_ARE_GONE)
     lineages: set[UUID | None] = {fork_lineage}
     lineages |= {row[0] for row in stage.run("SELECT lineage FROM journal_state")}
     stage.run_file("divergence_tables.sql")
     after, visible = journal.snapshot.header.after, journal.about["visible"]
-    stage.run(_OWN_CHANGES, first_change, journal.lineage in lineages, *after, visible)
-    histories = [row[0] for row in own]
-    reached = str(journal.lineage), journal.last.xid
-    elsewhere = [row[0] for row in stage.run(_FROM_ELSEWHERE, histories, *reached)]
+    stage.run(_OWN_CHANGES, first_change, *tail, journal.lineage in lineages, *after, visible)
     stage.run(_RECALL, False, elsewhere)
     stage.run(_EARLIER)
     for name in access_tables.IDENTITIES if elsewhere else ():
@@ -146,6 +171,12 @@ def find(stage: Staged) -> bool:
             stage.run(_ROWS.format(table=table.name, key=journaled_key(stage, table.name)))
     stage.run_file("touched_objects.sql")
     return bool(elsewhere)
+
+
+def _has_changes_after(stage: Staged, history: UUID, xid: int, fork_change: int | None) -> bool:
+    """Whether `change` has everything that this history did after that transaction."""
+    reaches_back = stage.run(_REACHES_BACK, xid, fork_change)[0][0]
+    return bool(reaches_back or stage.run(HAS_BEGINNING, history)[0][0])
 
 
 def journaled_key(stage: Staged, table: str) -> str:
@@ -178,6 +209,5 @@ def record_undone(stage: Staged) -> None:
 
 
 def remember_merge(connection: Connection) -> None:
-    """After a new history has begun: keep what was merged, if a drive may return with more."""
-    if connection.execute("SELECT history_is_in_doubt()").fetchall()[0][0]:
-        connection.execute(_MERGED)
+    """After a new history has begun: keep what was merged, since any drive may return with more."""
+    connection.execute(_MERGED)

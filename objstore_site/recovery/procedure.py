@@ -49,6 +49,11 @@ SET LOCAL statement_timeout = 0; SET LOCAL idle_in_transaction_session_timeout =
 SET LOCAL timezone = 'UTC'; SET LOCAL objstore.namespace_copy = 'on'
 """
 _JOURNAL_STATE = "SELECT lineage, number, xid::text::bigint, id FROM journal_state"
+_WAS_MERGED = """
+SELECT FROM diverged_row
+ WHERE operation = 'source' AND digests ->> 'lineage' = %s
+   AND digests -> 'last' >= to_jsonb(%s::bigint)
+"""
 # An operator's recovery that the journal predates, and has no whole record of what it took back.
 _MAY_HAVE_GONE_BACK = """
 SELECT FROM database_history o WHERE number > 0 AND cause IN ('restore', 'reconcile')
@@ -270,16 +275,48 @@ def _choose(connection: Connection, directories: Sequence[Directory], plan: Plan
     newest = history.find(directories, longest=plan.goes_back)
     ahead = _ahead(connection, directories)
     has_state = connection.execute(_JOURNAL_STATE).fetchone() is not None
-    if _newer(connection, newest) or (not has_state and (ahead or plan.goes_back)):
-        return newest
-    if plan.goes_back:
-        return None
-    own = {row[0] for row in connection.execute(_JOURNAL_STATE)}
+    is_wanted = _newer(connection, newest) or (not has_state and (ahead or plan.goes_back))
+    if plan.goes_back or newest is None:
+        return newest if is_wanted else None
+    if is_wanted and (has_state or not _was_merged(connection, newest)):
+        return _without_waiting_files(connection, directories, newest)
     missed = missed_files.lineages_to_merge(connection, directories)
     for lineage in dict.fromkeys([*ahead.values(), *missed.values()]):
-        if lineage and lineage not in own and (found := history.find(directories, lineage=lineage)):
+        if found := _unless_own(connection, directories, lineage):
             return found
-    return None
+    return newest if is_wanted else None
+
+
+def _was_merged(connection: Connection, journal: History) -> bool:
+    return bool(connection.execute(_WAS_MERGED, (str(journal.lineage), journal.last.xid)).rowcount)
+
+
+def _without_waiting_files(
+    connection: Connection, directories: Sequence[Directory], journal: History
+) -> History:
+    """Another history's later files are no gap in this one if they get a merge of their own."""
+    if not journal.gaps:
+        return journal
+    later = {
+        lineage
+        for one in directories
+        for name, lineage in history.lineages(one).items()
+        if name.number > journal.snapshot.name.number
+    }
+    ahead = _ahead(connection, directories)
+    waiting = {ahead[one] for one in _of_other_histories(connection, directories, journal)}
+    if later - waiting - {journal.lineage}:
+        return journal
+    return history.find(directories, lineage=journal.lineage) or journal
+
+
+def _unless_own(
+    connection: Connection, directories: Sequence[Directory], lineage: UUID | None
+) -> History | None:
+    """The journal of that lineage, unless it is the database's own and has nothing newer."""
+    found = history.find(directories, lineage=lineage) if lineage else None
+    is_own = any(row[0] == lineage for row in connection.execute(_JOURNAL_STATE))
+    return found if not is_own or _newer(connection, found) else None
 
 
 def _newer(connection: Connection, journal: History | None) -> bool:
@@ -323,8 +360,7 @@ def _of_other_histories(
     connection: Connection, directories: Sequence[Directory], merged: History | None
 ) -> list[Directory]:
     """The drives that are ahead with a journal that was not merged in this run, but can be."""
-    done = {merged and merged.lineage, *(row[0] for row in connection.execute(_JOURNAL_STATE))}
     ahead = _ahead(connection, directories)
-    lineages = set(ahead.values()) - done
-    readable = {one for one in lineages if one and history.find(directories, lineage=one)}
+    lineages = set(ahead.values()) - {merged and merged.lineage}
+    readable = {one for one in lineages if _unless_own(connection, directories, one)}
     return [directory for directory, lineage in ahead.items() if lineage in readable]

@@ -30,6 +30,15 @@ _FETCH = 2000
 _CHANGES = 500
 # Deleted in some 50 ms: the journal does not wait, nor does anybody else.
 _STRAYS = 10_000
+# A journal that predates a recovery can be merged as long as `change` reaches back to it. Without
+# the recovery's rows, that merge would undo it.
+_DROP_RECOVERY_RECORDS = """
+DELETE FROM diverged_row WHERE history = (SELECT history FROM diverged_row ORDER BY id LIMIT 1)
+   AND NOT EXISTS (
+    SELECT FROM database_history h, (SELECT id, at FROM change c ORDER BY c.xid, id LIMIT 1) oldest
+     WHERE h.id = (SELECT history FROM diverged_row ORDER BY id LIMIT 1)
+       AND (oldest.id < h.first_change OR oldest.at < h.began + interval '1 day'))
+"""
 # Between two fetches lie writes to drives. Holding no transaction id, it holds up nobody.
 PATIENCE = {"idle_in_transaction_session_timeout": 600_000}
 
@@ -291,6 +300,11 @@ def drop_day(keep_days: int) -> bool:
 def drop_strays(keep_days: int) -> int:
     """Some such changes of days that had no partition of their own go; how many."""
     return statements.changed(DROP_STRAYS, days=keep_days, most=_STRAYS)
+
+
+def drop_recovery_records() -> int:
+    """Drop the oldest recovery's rows in `diverged_row` if its changes are gone; how many."""
+    return statements.changed(_DROP_RECOVERY_RECORDS)
 
 
 class Snapshot:

@@ -38,7 +38,6 @@ from storage_nodes.journal import files as journal_files
 from storage_nodes.journal import queries as rows
 from storage_nodes.journal.files import COPIES, new_attempt
 from storage_nodes.journal.format import FOOTER_SIZE, HEADER_SIZE, Encoder, JournalHeader, Place
-from storage_nodes.models import DivergedRow
 from workers.handlers.journaling.journal_copies import Spreader, placements
 from workers.helpers.storage import Storage, run, start, storage
 from workers.runtime.context import Context
@@ -283,11 +282,11 @@ def _upkeep(known: rows.State, here: Storage) -> Iterator[bool]:
     feed.expire_lagging()
     # Merging newer data needs the other history's files, and all changes of this one.
     may_trim = holds.may_collect()
-    if may_trim:
-        DivergedRow.objects.all().delete()
     while may_trim and rows.drop_day(KEEP_DAYS):
         yield False
     while may_trim and rows.drop_strays(KEEP_DAYS):
+        yield False
+    while may_trim and rows.drop_recovery_records():
         yield False
     spreader = Spreader(here)
     # The newest snapshot and what follows it come first: a rebuild needs nothing else.

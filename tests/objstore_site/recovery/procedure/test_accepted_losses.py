@@ -4,7 +4,6 @@ import errno
 import os
 from uuid import uuid4
 
-import msgspec
 import psycopg
 import pytest
 
@@ -24,7 +23,11 @@ from storage_nodes.models import DivergedRow
 from storage_nodes.node.history_mark import Mark
 from tests.objstore_site.recovery.procedure.test_closing import merge
 from tests.objstore_site.recovery.procedure.test_merging import change
-from tests.objstore_site.recovery.procedure.test_repeated import AWAY, make_journal_newer
+from tests.objstore_site.recovery.procedure.test_repeated import (
+    AWAY,
+    current_mark,
+    make_journal_newer,
+)
 from tests.support.journals import copy_changes
 from tests.support.rebuilding import CLUSTER, spill
 from workers.handlers.journaling import returned_drive
@@ -40,10 +43,6 @@ def leave_only_on(source, drive):
     source.forget(name)
     stores[drive].shards[name] = content
     return name
-
-
-def current_mark():
-    return msgspec.json.decode(statements.one("SELECT history_compare('[]') ->> 'mark'"), type=Mark)
 
 
 def stops_the_store(source, copy, drive):

@@ -2,14 +2,18 @@
 
 from contextlib import contextmanager
 
+import msgspec
 import psycopg
 import pytest
 
 from buckets import control
+from objstore_core.base.errors import ConfigurationError
 from objstore_core.django_helpers import statements
 from objstore_core.tenants import credentials
 from objstore_site.recovery import procedure
+from storage_nodes.journal import queries
 from storage_nodes.journal.rebuild.directories import Directory
+from storage_nodes.node.history_mark import Mark
 from tests.objstore_site.recovery.procedure.test_collisions import begin_upload, send_part
 from tests.objstore_site.recovery.procedure.test_merging import (
     HOLD,
@@ -17,6 +21,7 @@ from tests.objstore_site.recovery.procedure.test_merging import (
     new_key,
     tenant_without_keys,
 )
+from tests.support import session
 from tests.support.drives import SealedPack
 from tests.support.journals import begin, copy_changes
 
@@ -34,6 +39,10 @@ def make_journal_newer(copy):
         "INSERT INTO journal_state (lineage, origin, number, snapshot, xid)"
         " VALUES (gen_random_uuid(), journal_origin(), 0, 0, change_horizon())"
     )
+
+
+def current_mark():
+    return msgspec.json.decode(statements.one("SELECT history_compare('[]') ->> 'mark'"), type=Mark)
 
 
 @contextmanager
@@ -205,3 +214,89 @@ def test_a_file_that_a_rebuild_kept_in_place_is_still_kept(source, copy, monkeyp
 
     kept = copy.sql("SELECT segment_id, drive FROM kept_shard ORDER BY drive")
     assert kept == [(pack.id, 1), (pack.id, 2)]
+
+
+def test_a_merge_is_remembered_although_no_drive_was_in_doubt(source, copy):
+    tenant_without_keys()
+    bucket = source.bucket("")
+    revoked = new_key()
+    copy.fork()
+    with another_history(source):
+        source.do(bucket, "put", "first", b"1")
+        credentials.delete(revoked)
+        make_journal_newer(copy)
+        assert copy.recover(without=AWAY[:1]).merged
+    assert copy.column("SELECT history_is_in_doubt()") == [False]
+    make_journal_newer(copy)
+    source.do(bucket, "put", "second", b"22")
+    with copy.in_copy():
+        assert not queries.drop_recovery_records()
+
+    assert copy.recover().merged
+
+    assert copy.versions() == [("first", 1), ("second", 2)]
+    assert revoked not in copy.column("SELECT id FROM access_key")
+    with copy.in_copy():
+        statements.changed("DELETE FROM change")
+        while queries.drop_recovery_records():
+            pass
+    assert not copy.sql("TABLE diverged_row")
+
+
+def test_two_journals_that_are_both_there_are_merged_one_after_the_other(source, copy, monkeypatch):
+    tenant_without_keys()
+    bucket = source.bucket("")
+    copy.fork()
+    with another_history(source):
+        source.do(bucket, "put", "newest snapshot", b"1")
+        copy_changes()
+        other_mark = current_mark()
+        other = {drive: dict(store.shards) for drive, store in source.storage.everything.items()}
+    for _ in range(8):  # past the number of that snapshot
+        source.do(bucket, "put", "own journal", b"22")
+        copy_changes()
+    own_mark = current_mark()
+    for drive, store in source.storage.everything.items():
+        store.shards.update(other[drive])
+    drives = dict(copy.sql("SELECT uuid, id FROM drive"))
+    monkeypatch.setattr(
+        Directory, "mark", lambda one: other_mark if drives[one.drive] in AWAY else own_mark
+    )
+    monkeypatch.setattr("tests.support.diverged.copy_changes", lambda: None)
+
+    results = copy.recover(), copy.recover()
+
+    assert [(one.merged.versions_added, one.gaps) for one in results] == [(1, [])] * 2
+    assert copy.versions() == [("newest snapshot", 1), ("own journal", 2)]
+    assert copy.column("SELECT history_is_in_doubt()") == [False]
+
+
+@pytest.mark.parametrize("is_trimmed", [False, True])
+def test_what_the_database_did_in_the_shared_history_after_the_fork_stays(source, copy, is_trimmed):
+    tenant_without_keys()
+    bucket = source.bucket("")
+    revoked, shared = new_key(), new_key()
+    copy.fork()
+    with session.pointed_at(source.target):
+        credentials.delete(revoked)
+        kept = new_key()
+        statements.rows("SELECT history_compare('[]')")
+    assert len(copy.sql("TABLE database_history")) == 1
+    if is_trimmed:
+        copy.sql("DELETE FROM change")
+
+    with another_history(source):
+        source.do(bucket, "put", "theirs", b"1")
+        credentials.delete(shared)
+        make_journal_newer(copy)
+        if is_trimmed:
+            with pytest.raises(ConfigurationError, match="no longer has all of its changes"):
+                copy.recover()
+        else:
+            assert copy.recover().merged
+            make_journal_newer(copy)
+            assert copy.recover().merged  # the same journal again
+
+    keys = set(copy.column("SELECT id FROM access_key")) - {bucket.access_key}
+    assert keys == ({kept, shared} if is_trimmed else {kept})
+    assert copy.versions() == [("theirs", 1)] * (not is_trimmed)
