@@ -11,7 +11,7 @@ from uuid import UUID
 
 from objstore_core.base.db.conninfo import Connection
 from objstore_core.base.errors import ConfigurationError
-from objstore_site.recovery import columns
+from objstore_site.recovery import columns, shared_history
 from objstore_site.recovery.staging import Staged
 from storage_nodes.journal import access_tables, schema
 from storage_nodes.journal.registry import TABLES
@@ -36,25 +36,6 @@ HAS_BEGINNING = """
 SELECT EXISTS (SELECT FROM change WHERE kind = 'configuration'
     AND body @> jsonb_build_object('table', 'database_history', 'operation', 'insert',
                                    'row', jsonb_build_object('id', %s::uuid)))
-"""
-# The last shared history, if this database has more of it than the other had when it began a new
-# lineage. A mark that a recovery has only accepted does not count.
-_LONGER_HERE = """
-WITH shared AS (
-    SELECT id, t.number, t.position, o.position AS own_position, o.first_change
-      FROM later.database_history t JOIN database_history o USING (id)
-     WHERE t.number > 0 AND o.number > 0 ORDER BY t.number DESC LIMIT 1
-), following AS (
-    SELECT t.number, t.lineage, lead(t.lineage, 1, %s::uuid) OVER (ORDER BY t.number) AS next
-      FROM later.database_history t, shared WHERE t.number > shared.number ORDER BY 1 LIMIT 1
-)
-SELECT id, position, first_change FROM shared, following
- WHERE lineage IS DISTINCT FROM next AND position < least(own_position, (
-    SELECT min((digests #>> '{}')::bigint) FROM diverged_row r
-     WHERE operation = 'accepted' AND r.key = jsonb_build_array(shared.id)))
-"""
-_REACHES_BACK = """
-SELECT EXISTS (SELECT FROM change WHERE xid <= %s::text::xid8 AND id < coalesce(%s, id + 1))
 """
 # Within the journal's own lineage, transaction ids tell what its files lack.
 _OWN_CHANGES = """
@@ -146,11 +127,9 @@ def find(stage: Staged) -> bool:
     histories = [row[0] for row in own]
     reached = str(journal.lineage), journal.last.xid
     elsewhere = [row[0] for row in stage.run(_FROM_ELSEWHERE, histories, *reached)]
-    shared, *tail = next(iter(stage.run(_LONGER_HERE, journal.lineage)), (None, None, None))
     if fork and not stage.run(HAS_BEGINNING, fork)[0][0]:
         raise ConfigurationError(_CHANGES_ARE_GONE)
-    if shared and not elsewhere and not _has_changes_after(stage, shared, tail[0], first_change):
-        raise ConfigurationError(_CHANGES_ARE_GONE)
+    tail = _own_tail(stage, follows_another=bool(elsewhere))
     lineages: set[UUID | None] = {fork_lineage}
     lineages |= {row[0] for row in stage.run("SELECT lineage FROM journal_state")}
     stage.run_file("divergence_tables.sql")
@@ -173,10 +152,15 @@ def find(stage: Staged) -> bool:
     return bool(elsewhere)
 
 
-def _has_changes_after(stage: Staged, history: UUID, xid: int, fork_change: int | None) -> bool:
-    """Whether `change` has everything that this history did after that transaction."""
-    reaches_back = stage.run(_REACHES_BACK, xid, fork_change)[0][0]
-    return bool(reaches_back or stage.run(HAS_BEGINNING, history)[0][0])
+def _own_tail(stage: Staged, *, follows_another: bool) -> tuple[int | None, int | None]:
+    """The transaction after which, and the id from which, the shared history is only here."""
+    if (fork := shared_history.longer_here(stage)) is None:
+        return None, None
+    # An earlier merge raises the position too, and has its own record.
+    is_whole = follows_another or stage.run(HAS_BEGINNING, fork.history)[0][0]
+    if not is_whole and shared_history.has_lost_changes(stage, fork):
+        raise ConfigurationError(_CHANGES_ARE_GONE)
+    return fork.position, shared_history.first_own_change(stage, fork)
 
 
 def journaled_key(stage: Staged, table: str) -> str:

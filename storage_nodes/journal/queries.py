@@ -33,10 +33,9 @@ _STRAYS = 10_000
 # A journal that predates a recovery can be merged as long as `change` reaches back to it. Without
 # the recovery's rows, that merge would undo it.
 _DROP_RECOVERY_RECORDS = """
-DELETE FROM diverged_row WHERE history = (SELECT history FROM diverged_row ORDER BY id LIMIT 1)
-   AND NOT EXISTS (
+DELETE FROM diverged_row WHERE id IN (SELECT id FROM diverged_row LIMIT %(most)s) AND NOT EXISTS (
     SELECT FROM database_history h, (SELECT id, at FROM change c ORDER BY c.xid, id LIMIT 1) oldest
-     WHERE h.id = (SELECT history FROM diverged_row ORDER BY id LIMIT 1)
+     WHERE h.number > 0 AND h.cause <> 'start'
        AND (oldest.id < h.first_change OR oldest.at < h.began + interval '1 day'))
 """
 # Between two fetches lie writes to drives. Holding no transaction id, it holds up nobody.
@@ -303,8 +302,8 @@ def drop_strays(keep_days: int) -> int:
 
 
 def drop_recovery_records() -> int:
-    """Drop the oldest recovery's rows in `diverged_row` if its changes are gone; how many."""
-    return statements.changed(_DROP_RECOVERY_RECORDS)
+    """Drop some rows of `diverged_row` if the last recovery's changes are gone; how many."""
+    return statements.changed(_DROP_RECOVERY_RECORDS, most=_STRAYS)
 
 
 class Snapshot:

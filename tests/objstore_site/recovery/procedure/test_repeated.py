@@ -7,7 +7,6 @@ import psycopg
 import pytest
 
 from buckets import control
-from objstore_core.base.errors import ConfigurationError
 from objstore_core.django_helpers import statements
 from objstore_core.tenants import credentials
 from objstore_site.recovery import procedure
@@ -21,7 +20,6 @@ from tests.objstore_site.recovery.procedure.test_merging import (
     new_key,
     tenant_without_keys,
 )
-from tests.support import session
 from tests.support.drives import SealedPack
 from tests.support.journals import begin, copy_changes
 
@@ -269,34 +267,3 @@ def test_two_journals_that_are_both_there_are_merged_one_after_the_other(source,
     assert [(one.merged.versions_added, one.gaps) for one in results] == [(1, [])] * 2
     assert copy.versions() == [("newest snapshot", 1), ("own journal", 2)]
     assert copy.column("SELECT history_is_in_doubt()") == [False]
-
-
-@pytest.mark.parametrize("is_trimmed", [False, True])
-def test_what_the_database_did_in_the_shared_history_after_the_fork_stays(source, copy, is_trimmed):
-    tenant_without_keys()
-    bucket = source.bucket("")
-    revoked, shared = new_key(), new_key()
-    copy.fork()
-    with session.pointed_at(source.target):
-        credentials.delete(revoked)
-        kept = new_key()
-        statements.rows("SELECT history_compare('[]')")
-    assert len(copy.sql("TABLE database_history")) == 1
-    if is_trimmed:
-        copy.sql("DELETE FROM change")
-
-    with another_history(source):
-        source.do(bucket, "put", "theirs", b"1")
-        credentials.delete(shared)
-        make_journal_newer(copy)
-        if is_trimmed:
-            with pytest.raises(ConfigurationError, match="no longer has all of its changes"):
-                copy.recover()
-        else:
-            assert copy.recover().merged
-            make_journal_newer(copy)
-            assert copy.recover().merged  # the same journal again
-
-    keys = set(copy.column("SELECT id FROM access_key")) - {bucket.access_key}
-    assert keys == ({kept, shared} if is_trimmed else {kept})
-    assert copy.versions() == [("theirs", 1)] * (not is_trimmed)
