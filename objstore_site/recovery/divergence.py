@@ -41,8 +41,7 @@ SELECT EXISTS (SELECT FROM change WHERE kind = 'configuration'
 _OWN_CHANGES = """
 INSERT INTO own_change
 SELECT id, kind, bucket_id, key, body - 'extents', body ? 'extents', former FROM change c
- WHERE (id >= %s OR xid > %s::text::xid8 AND id >= %s
-                 OR %s AND (xid, id) > (%s::text::xid8, %s)
+ WHERE (id >= %s OR %s AND (xid, id) > (%s::text::xid8, %s)
                        AND NOT pg_visible_in_snapshot(xid, %s::pg_snapshot))
    AND NOT EXISTS (SELECT FROM event e WHERE (e.xid, e.id) = (c.xid::text::bigint, c.id)
                                          AND (e.payload ->> 'at')::timestamptz = c.at)
@@ -129,17 +128,16 @@ def find(stage: Staged) -> bool:
     elsewhere = [row[0] for row in stage.run(_FROM_ELSEWHERE, histories, *reached)]
     if fork and not stage.run(HAS_BEGINNING, fork)[0][0]:
         raise ConfigurationError(_CHANGES_ARE_GONE)
-    tail = _own_tail(stage, follows_another=bool(elsewhere))
     lineages: set[UUID | None] = {fork_lineage}
     lineages |= {row[0] for row in stage.run("SELECT lineage FROM journal_state")}
     stage.run_file("divergence_tables.sql")
     after, visible = journal.snapshot.header.after, journal.about["visible"]
-    stage.run(_OWN_CHANGES, first_change, *tail, journal.lineage in lineages, *after, visible)
+    stage.run(_OWN_CHANGES, first_change, journal.lineage in lineages, *after, visible)
+    is_longer = _add_shared_history(stage, follows_another=bool(elsewhere))
     stage.run(_RECALL, False, elsewhere)
     stage.run(_EARLIER)
-    for name in access_tables.IDENTITIES if elsewhere else ():
-        if not any(column.sequence for column in schema.columns(stage.connection, name)):
-            stage.run(_DELETED_THERE.format(table=name, key=journaled_key(stage, name)))
+    if elsewhere:
+        _drop_shared_inserts(stage)
     stage.run(_RECALL, True, histories)
     for name in MERGED_BY_COLUMN:
         keys = {"key": stage.key(name), "journaled_key": journaled_key(stage, name)}
@@ -148,19 +146,28 @@ def find(stage: Staged) -> bool:
     for table in TABLES:
         if table.kind is not None:
             stage.run(_ROWS.format(table=table.name, key=journaled_key(stage, table.name)))
+    if is_longer:
+        _drop_shared_inserts(stage)
     stage.run_file("touched_objects.sql")
     return bool(elsewhere)
 
 
-def _own_tail(stage: Staged, *, follows_another: bool) -> tuple[int | None, int | None]:
-    """The transaction after which, and the id from which, the shared history is only here."""
+def _add_shared_history(stage: Staged, *, follows_another: bool) -> bool:
+    """Returns whether this database has gone on in a history that the other copy has left."""
     if (fork := shared_history.longer_here(stage)) is None:
-        return None, None
+        return False
     # An earlier merge raises the position too, and has its own record.
     is_whole = follows_another or stage.run(HAS_BEGINNING, fork.history)[0][0]
     if not is_whole and shared_history.has_lost_changes(stage, fork):
         raise ConfigurationError(_CHANGES_ARE_GONE)
-    return fork.position, shared_history.first_own_change(stage, fork)
+    shared_history.add_own_changes(stage, fork)
+    return True
+
+
+def _drop_shared_inserts(stage: Staged) -> None:
+    for name in access_tables.IDENTITIES:
+        if not any(column.sequence for column in schema.columns(stage.connection, name)):
+            stage.run(_DELETED_THERE.format(table=name, key=journaled_key(stage, name)))
 
 
 def journaled_key(stage: Staged, table: str) -> str:

@@ -10,7 +10,10 @@ from datetime import datetime
 from typing import NamedTuple
 from uuid import UUID
 
+from psycopg.types.json import Jsonb
+
 from objstore_site.recovery.staging import Staged
+from storage_nodes.journal.access_tables import IDENTITIES, SWITCHES
 from storage_nodes.journal.rebuild.tables import MARGIN
 
 # After a crash, PostgreSQL skips up to 32 numbers of a sequence.
@@ -18,7 +21,7 @@ _SKIPPED_IDS = 40
 
 # No row unless this database has the higher position. A mark that it only accepted does not count.
 # A server that was promoted or reverted has run before, so its first change may be a shared one.
-# `server` has its timeline, which changes only at a checkpoint, and the time of its start.
+# `server` has the system identifier, the timeline and the time of the start.
 _FORK = """
 WITH shared AS (
     SELECT id, t.number, t.server, t.position, o.position AS own_position, o.first_change
@@ -26,22 +29,57 @@ WITH shared AS (
      WHERE t.number > 0 AND o.number > 0 ORDER BY t.number DESC LIMIT 1
 )
 SELECT s.id, s.position, s.first_change, next.first_change, next.began,
-       next.cause = 'start' AND (
-           next.server = s.server OR split_part(next.server, '/', 2) <> split_part(s.server, '/', 2)
-           OR extract(epoch FROM next.began) - split_part(next.server, '/', 3)::numeric > 60)
+       to_timestamp(split_part(next.server, '/', 3)::float8), next.cause,
+       next.cause = 'start' AND (next.server = s.server
+           OR split_part(next.server, '/', 2) <> split_part(s.server, '/', 2))
   FROM shared s JOIN later.database_history next ON next.number > s.number
  WHERE s.position < least(own_position, (
     SELECT min((digests #>> '{}')::bigint) FROM diverged_row r
      WHERE operation = 'accepted' AND r.key = jsonb_build_array(s.id)))
  ORDER BY next.number LIMIT 1
 """
-# The margin is for the hosts' clocks.
+# The first change beyond the position, and the first whose time proves it unshared. The margins are
+# for the hosts' clocks.
 _FIRST_IDS = """
-SELECT min(id), min(id) FILTER (WHERE at > %s + interval '5 minutes') FROM change
- WHERE xid > %s::text::xid8 AND id >= %s
+SELECT min(id), min(id) FILTER (WHERE at > %s + interval '5 minutes'
+                                   OR at < %s - interval '5 minutes' AND id >= %s)
+  FROM change WHERE xid > %s::text::xid8 AND id >= %s
+"""
+_REVISIONS = " UNION ALL ".join(
+    f"SELECT '{table}' AS tbl, id::text, revision FROM later.{table}"
+    for table in ("bucket_document", "account_user", "iam_group", "iam_role", "iam_policy")
+)
+# Of the changes that may be shared, those count whose loss would do harm: revocations, locks, edits
+# of a row that the other copy has in an older revision, and objects that it has never touched.
+_OWN_CHANGES = f"""
+INSERT INTO own_change
+SELECT id, kind, bucket_id, key, body - 'extents', body ? 'extents', former FROM change c
+ WHERE xid > %s::text::xid8 AND id >= %s AND NOT EXISTS (SELECT FROM own_change o WHERE o.id = c.id)
+   AND NOT EXISTS (SELECT FROM event e WHERE (e.xid, e.id) = (c.xid::text::bigint, c.id)
+                                         AND (e.payload ->> 'at')::timestamptz = c.at)
+   AND (id >= %s OR CASE
+       WHEN kind = 'configuration' AND body ->> 'table' = ANY (%s) THEN CASE body ->> 'operation'
+           WHEN 'delete' THEN true
+           WHEN 'insert' THEN body -> 'row' ->> 'kind' IN ('policy', 'public_access')
+               AND strpos(body -> 'row' ->> 'body', 'Allow') = 0
+               AND (body -> 'row' ->> 'bucket_id', body -> 'row' ->> 'kind') NOT IN (
+                   SELECT d.bucket_id::text, d.kind FROM later.bucket_document d)
+           ELSE body -> 'row' @> ANY (%s) OR EXISTS (
+               SELECT FROM ({_REVISIONS}) t
+                WHERE (t.tbl, t.id) = (c.body ->> 'table', c.body -> 'row' ->> 'id')
+                  AND t.revision < (c.body -> 'row' ->> 'revision')::bigint) END
+       WHEN kind = 'amend' THEN body -> 'set' ?| ARRAY['lock_hold', 'lock_until']
+           OR body -> 'set' -> 'acl' IN ('null', '"private"')
+       WHEN kind IN ('put', 'complete') THEN
+           body ->> 'id' NOT IN (SELECT payload -> 'body' ->> 'id' FROM event WHERE kind = 'delete')
+           AND NOT EXISTS (
+               SELECT FROM later.version t WHERE (t.bucket_id, t.key) = (c.bucket_id, c.key)
+                  AND (t.id::text = body ->> 'id' OR t.is_null AND -t.rank >= c.seq))
+       END)
 """
 _NEXT_HERE = """
-SELECT first_change, cause = 'rebuild' FROM database_history
+SELECT first_change, cause = 'rebuild' OR id IN (SELECT history FROM diverged_row)
+  FROM database_history
  WHERE number > (SELECT number FROM database_history WHERE id = %s) ORDER BY number LIMIT 1
 """
 _REACHES_BACK = """
@@ -57,6 +95,8 @@ class Fork(NamedTuple):
     first_change: int
     other_first_change: int
     other_began: datetime
+    other_started: datetime
+    other_cause: str
     was_running: bool
 
 
@@ -65,25 +105,34 @@ def longer_here(stage: Staged) -> Fork | None:
     return next((Fork(*row) for row in stage.run(_FORK)), None)
 
 
-def first_own_change(stage: Staged, fork: Fork) -> int | None:
-    """From this id on, the changes beyond the fork's position are certainly not shared."""
-    [(first, late)] = stage.run(_FIRST_IDS, fork.other_began, fork.position, fork.first_change)
-    if fork.was_running:
-        return late and int(late)
-    return first if first and _has_exact_position(fork, first) else fork.other_first_change
+def add_own_changes(stage: Staged, fork: Fork) -> None:
+    """Add this database's later changes in the shared history to `own_change`."""
+    beyond = fork.position, fork.first_change
+    times = fork.other_began, fork.other_started
+    [(first, proven)] = stage.run(_FIRST_IDS, *times, fork.other_first_change, *beyond)
+    if first is None:
+        return
+    if not fork.was_running:
+        by_id = first if _has_exact_position(fork, first) else fork.other_first_change
+        proven = min(by_id, proven or by_id)
+    switched_off = [Jsonb({column: off}) for _, column, off in SWITCHES]
+    stage.run(_OWN_CHANGES, *beyond, proven, [*IDENTITIES, "bucket_document"], switched_off)
 
 
 def has_lost_changes(stage: Staged, fork: Fork) -> bool:
     """Whether a rebuild or the trimming of `change` has taken changes that were its own."""
-    next_change, was_rebuilt = next(iter(stage.run(_NEXT_HERE, fork.history)), (None, False))
+    next_change, has_margin = next(iter(stage.run(_NEXT_HERE, fork.history)), (None, False))
     if fork.was_running or stage.run(_REACHES_BACK, fork.position, next_change)[0][0]:
         return False
     if next_change is None:
         return True
-    last = next_change - (MARGIN if was_rebuilt else 0)
+    last = next_change - (MARGIN if has_margin else 0)
     return last > fork.other_first_change + _SKIPPED_IDS or _has_exact_position(fork, last)
 
 
 def _has_exact_position(fork: Fork, nearby_change: int) -> bool:
-    """A recovery that reads a journal takes the position from it, and leaves a margin of ids."""
-    return fork.other_first_change - nearby_change > MARGIN // 2
+    """A recovery that reads a journal takes the position from it, and leaves a margin of ids.
+
+    A standby may have more than that journal.
+    """
+    return fork.other_cause != "standby" and fork.other_first_change - nearby_change > MARGIN // 2

@@ -2,11 +2,18 @@
 
 import pytest
 
+from buckets import control
 from objstore_core.base.errors import ConfigurationError
 from objstore_core.django_helpers import statements
 from objstore_core.tenants import credentials
 from storage_nodes.journal.rebuild.tables import MARGIN
-from tests.objstore_site.recovery.procedure.test_merging import new_key, tenant_without_keys
+from tests.objstore_site.recovery.procedure.test_closing import create
+from tests.objstore_site.recovery.procedure.test_merging import (
+    HOLD,
+    change,
+    new_key,
+    tenant_without_keys,
+)
 from tests.objstore_site.recovery.procedure.test_repeated import make_journal_newer
 from tests.support import session
 from tests.support.journals import begin, copy_changes
@@ -104,3 +111,44 @@ def test_a_database_that_was_rebuilt_up_to_the_fork_takes_the_other_journal(sour
     assert copy.recover().merged
 
     assert set(copy.column(KEYS)) == {first, second}
+
+
+@pytest.mark.parametrize("how", ["start", "promotion"])
+def test_objects_and_revocations_stay_if_nothing_tells_whether_they_are_shared(source, copy, how):
+    tenant_without_keys()
+    bucket = source.bucket("")
+    deleted, disabled = new_key(), new_key()
+    bucket_id = create("acme", "settings")
+    control.put_document(bucket_id, "policy", '{"Id": "wide"}')
+    source.do(bucket, "put", "held", b"1")
+    statements.rows(COMPARE)
+    stale = statements.one("SELECT position FROM database_history")
+    for key in ("deleted there", "replaced there", "replaced here"):
+        source.do(bucket, "put", key, b"1")
+    copy.fork()
+    statements.changed("UPDATE change SET at = pg_postmaster_start_time() - interval '1 s'")
+    statements.rows("SELECT setval('change_id_seq', nextval('change_id_seq') + 32)")  # a crash
+    leave(how, position=stale)
+    with copy.in_copy(bucket) as own:
+        statements.changed("DELETE FROM database_history WHERE is_current")  # no new history
+        statements.changed("UPDATE database_history SET is_current = true")
+        credentials.delete(deleted)
+        credentials.disable(disabled)
+        control.put_document(bucket_id, "policy", '{"Id": "narrow"}')
+        control.put_document(bucket_id, "public_access", "{}")
+        change(source, own, "held", HOLD)
+        for key in ("new", "replaced here"):
+            source.do(own, "put", key, b"22")
+    source.do(bucket, "delete", "deleted there")
+    source.do(bucket, "put", "replaced there", b"333")
+    make_journal_newer(copy)
+
+    assert copy.recover().merged
+
+    assert copy.versions() == [("held", 1), ("new", 2), ("replaced here", 2), ("replaced there", 3)]
+    assert copy.column("SELECT key FROM version WHERE lock_hold") == ["held"]
+    documents = copy.column("SELECT body FROM bucket_document ORDER BY kind")
+    assert documents == ['{"Id": "narrow"}', "{}"]
+    assert not copy.sql("SELECT FROM extent WHERE segment_id NOT IN (SELECT id FROM segment)")
+    keys = dict(copy.sql("SELECT id, enabled FROM access_key"))
+    assert (deleted in keys, keys[disabled]) == (False, False)
