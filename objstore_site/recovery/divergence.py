@@ -133,11 +133,12 @@ def find(stage: Staged) -> bool:
     stage.run_file("divergence_tables.sql")
     after, visible = journal.snapshot.header.after, journal.about["visible"]
     stage.run(_OWN_CHANGES, first_change, journal.lineage in lineages, *after, visible)
-    is_longer = _add_shared_history(stage, follows_another=bool(elsewhere))
+    _add_shared_history(stage, follows_another=bool(elsewhere))
     stage.run(_RECALL, False, elsewhere)
     stage.run(_EARLIER)
-    if elsewhere:
-        _drop_shared_inserts(stage)
+    for name in access_tables.IDENTITIES if elsewhere else ():
+        if not any(column.sequence for column in schema.columns(stage.connection, name)):
+            stage.run(_DELETED_THERE.format(table=name, key=journaled_key(stage, name)))
     stage.run(_RECALL, True, histories)
     for name in MERGED_BY_COLUMN:
         keys = {"key": stage.key(name), "journaled_key": journaled_key(stage, name)}
@@ -146,28 +147,19 @@ def find(stage: Staged) -> bool:
     for table in TABLES:
         if table.kind is not None:
             stage.run(_ROWS.format(table=table.name, key=journaled_key(stage, table.name)))
-    if is_longer:
-        _drop_shared_inserts(stage)
     stage.run_file("touched_objects.sql")
     return bool(elsewhere)
 
 
-def _add_shared_history(stage: Staged, *, follows_another: bool) -> bool:
-    """Returns whether this database has gone on in a history that the other copy has left."""
+def _add_shared_history(stage: Staged, *, follows_another: bool) -> None:
+    """This database may have gone on in a history that the other copy has left."""
     if (fork := shared_history.longer_here(stage)) is None:
-        return False
+        return
     # An earlier merge raises the position too, and has its own record.
     is_whole = follows_another or stage.run(HAS_BEGINNING, fork.history)[0][0]
     if not is_whole and shared_history.has_lost_changes(stage, fork):
         raise ConfigurationError(_CHANGES_ARE_GONE)
     shared_history.add_own_changes(stage, fork)
-    return True
-
-
-def _drop_shared_inserts(stage: Staged) -> None:
-    for name in access_tables.IDENTITIES:
-        if not any(column.sequence for column in schema.columns(stage.connection, name)):
-            stage.run(_DELETED_THERE.format(table=name, key=journaled_key(stage, name)))
 
 
 def journaled_key(stage: Staged, table: str) -> str:

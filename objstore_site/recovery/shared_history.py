@@ -15,6 +15,7 @@ from psycopg.types.json import Jsonb
 from objstore_site.recovery.staging import Staged
 from storage_nodes.journal.access_tables import IDENTITIES, SWITCHES
 from storage_nodes.journal.rebuild.tables import MARGIN
+from storage_nodes.journal.registry import BY_NAME
 
 # After a crash, PostgreSQL skips up to 32 numbers of a sequence.
 _SKIPPED_IDS = 40
@@ -45,37 +46,66 @@ SELECT min(id), min(id) FILTER (WHERE at > %s + interval '5 minutes'
                                    OR at < %s - interval '5 minutes' AND id >= %s)
   FROM change WHERE xid > %s::text::xid8 AND id >= %s
 """
-_REVISIONS = " UNION ALL ".join(
-    f"SELECT '{table}' AS tbl, id::text, revision FROM later.{table}"
-    for table in ("bucket_document", "account_user", "iam_group", "iam_role", "iam_policy")
+# What tells a row from another that has the same serial or chosen id.
+_IDENTITY = """jsonb_build_array(
+    {row} -> 'id', {row} -> 'key_id', {row} -> 'tenant_id', {row} -> 'bucket_id', {row} -> 'kind',
+    {row} -> 'user_id', {row} -> 'group_id',
+    coalesce({row} ->> 'created', {row} ->> 'date_joined')::timestamptz)"""
+_CHANGED_ROW = _IDENTITY.format(row="c.body -> 'row'")
+_THEIR_ROWS = " UNION ALL ".join(
+    f"SELECT '{table}' AS tbl, to_jsonb(t) AS row FROM later.{table} t"
+    for table in (*IDENTITIES, "bucket", "bucket_document")
+    if not BY_NAME[table].codec
 )
-# Of the changes that may be shared, those count whose loss would do harm: revocations, locks, edits
-# of a row that the other copy has in an older revision, and objects that it has never touched.
+# The first change that the other copy cannot have had, because it has the state from before it.
+_FIRST_UNSEEN = f"""
+WITH beyond AS (SELECT * FROM change WHERE xid > %s::text::xid8 AND id >= %s)
+SELECT least((
+    SELECT min(c.id) FROM beyond c JOIN ({_THEIR_ROWS}) t ON t.tbl = c.body ->> 'table'
+       AND {_IDENTITY.format(row="t.row")} = {_CHANGED_ROW}
+     WHERE c.kind = 'configuration' AND (
+        c.body ->> 'operation' = 'delete' AND t.row ? 'id'
+        OR (t.row ->> 'revision')::bigint < (c.body -> 'row' ->> 'revision')::bigint)
+), (
+    SELECT min(c.id) FROM beyond c JOIN later.version t USING (bucket_id, key)
+     WHERE c.kind IN ('put', 'complete', 'marker') AND (c.body -> 'is_null')::boolean
+       AND t.is_null AND -t.rank < c.seq AND t.id::text <> c.body ->> 'id'
+))
+"""
+# Before that, a change may be shared. It counts if its loss would do harm and it grants nothing.
+_IS_WORTH_KEEPING = """CASE
+WHEN c.kind IN ('put', 'complete') THEN
+    c.body ->> 'id' NOT IN (SELECT payload -> 'body' ->> 'id' FROM event WHERE kind = 'delete')
+    AND NOT EXISTS (SELECT FROM later.version t WHERE (t.bucket_id, t.key) = (c.bucket_id, c.key)
+                       AND (t.id::text = c.body ->> 'id' OR t.is_null))
+WHEN c.kind = 'amend' THEN c.body -> 'set' ?| ARRAY['lock_hold', 'lock_until'] AND EXISTS (
+        SELECT FROM version v WHERE v.id = (c.body ->> 'id')::uuid
+           AND (v.lock_hold OR v.lock_until IS NOT NULL))
+    OR c.body -> 'set' ? 'acl' AND EXISTS (
+        SELECT FROM version v WHERE v.id = (c.body ->> 'id')::uuid
+           AND coalesce(v.acl, 'private') = 'private')
+WHEN c.body ->> 'table' = 'bucket_document' THEN c.body ->> 'operation' = 'insert' AND EXISTS (
+    SELECT FROM bucket_document d WHERE to_jsonb(d.id) = c.body -> 'row' -> 'id'
+       AND d.kind IN ('policy', 'public_access') AND strpos(d.body, 'Allow') = 0 AND NOT EXISTS (
+           SELECT FROM later.bucket_document t WHERE (t.bucket_id, t.kind) = (d.bucket_id, d.kind)))
+ELSE EXISTS (
+    SELECT FROM jsonb_to_recordset(%s) switch (tbl text, name text, off jsonb)
+     WHERE tbl = c.body ->> 'table' AND c.former ? name AND c.body -> 'row' -> name = off
+       AND (tbl <> 'auth_user' OR c.body -> 'row' ->> 'username' IN (
+           SELECT username FROM later.auth_user t WHERE to_jsonb(t.id) = c.body -> 'row' -> 'id')))
+END"""
+# The other copy had whatever it has journaled, and whatever it has deleted.
 _OWN_CHANGES = f"""
 INSERT INTO own_change
 SELECT id, kind, bucket_id, key, body - 'extents', body ? 'extents', former FROM change c
  WHERE xid > %s::text::xid8 AND id >= %s AND NOT EXISTS (SELECT FROM own_change o WHERE o.id = c.id)
    AND NOT EXISTS (SELECT FROM event e WHERE (e.xid, e.id) = (c.xid::text::bigint, c.id)
                                          AND (e.payload ->> 'at')::timestamptz = c.at)
-   AND (id >= %s OR CASE
-       WHEN kind = 'configuration' AND body ->> 'table' = ANY (%s) THEN CASE body ->> 'operation'
-           WHEN 'delete' THEN true
-           WHEN 'insert' THEN body -> 'row' ->> 'kind' IN ('policy', 'public_access')
-               AND strpos(body -> 'row' ->> 'body', 'Allow') = 0
-               AND (body -> 'row' ->> 'bucket_id', body -> 'row' ->> 'kind') NOT IN (
-                   SELECT d.bucket_id::text, d.kind FROM later.bucket_document d)
-           ELSE body -> 'row' @> ANY (%s) OR EXISTS (
-               SELECT FROM ({_REVISIONS}) t
-                WHERE (t.tbl, t.id) = (c.body ->> 'table', c.body -> 'row' ->> 'id')
-                  AND t.revision < (c.body -> 'row' ->> 'revision')::bigint) END
-       WHEN kind = 'amend' THEN body -> 'set' ?| ARRAY['lock_hold', 'lock_until']
-           OR body -> 'set' -> 'acl' IN ('null', '"private"')
-       WHEN kind IN ('put', 'complete') THEN
-           body ->> 'id' NOT IN (SELECT payload -> 'body' ->> 'id' FROM event WHERE kind = 'delete')
-           AND NOT EXISTS (
-               SELECT FROM later.version t WHERE (t.bucket_id, t.key) = (c.bucket_id, c.key)
-                  AND (t.id::text = body ->> 'id' OR t.is_null AND -t.rank >= c.seq))
-       END)
+   AND NOT (c.kind = 'configuration' AND c.body ->> 'operation' = 'insert'
+            AND c.body -> 'row' ? 'created' AND {_CHANGED_ROW} IN (
+       SELECT {_IDENTITY.format(row="payload -> 'body' -> 'row'")} FROM event
+        WHERE kind = 'configuration' AND payload -> 'body' ->> 'operation' = 'delete'))
+   AND (id >= %s OR {_IS_WORTH_KEEPING})
 """
 _NEXT_HERE = """
 SELECT first_change, cause = 'rebuild' OR id IN (SELECT history FROM diverged_row)
@@ -109,14 +139,14 @@ def add_own_changes(stage: Staged, fork: Fork) -> None:
     """Add this database's later changes in the shared history to `own_change`."""
     beyond = fork.position, fork.first_change
     times = fork.other_began, fork.other_started
-    [(first, proven)] = stage.run(_FIRST_IDS, *times, fork.other_first_change, *beyond)
+    [(first, by_time)] = stage.run(_FIRST_IDS, *times, fork.other_first_change, *beyond)
     if first is None:
         return
+    proofs = [by_time, stage.run(_FIRST_UNSEEN, *beyond)[0][0]]
     if not fork.was_running:
-        by_id = first if _has_exact_position(fork, first) else fork.other_first_change
-        proven = min(by_id, proven or by_id)
-    switched_off = [Jsonb({column: off}) for _, column, off in SWITCHES]
-    stage.run(_OWN_CHANGES, *beyond, proven, [*IDENTITIES, "bucket_document"], switched_off)
+        proofs.append(first if _has_exact_position(fork, first) else fork.other_first_change)
+    switches = [{"tbl": table, "name": name, "off": off} for table, name, off in SWITCHES]
+    stage.run(_OWN_CHANGES, *beyond, min(filter(None, proofs), default=None), Jsonb(switches))
 
 
 def has_lost_changes(stage: Staged, fork: Fork) -> bool:

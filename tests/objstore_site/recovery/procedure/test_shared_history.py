@@ -113,8 +113,8 @@ def test_a_database_that_was_rebuilt_up_to_the_fork_takes_the_other_journal(sour
     assert set(copy.column(KEYS)) == {first, second}
 
 
-@pytest.mark.parametrize("how", ["start", "promotion"])
-def test_objects_and_revocations_stay_if_nothing_tells_whether_they_are_shared(source, copy, how):
+@pytest.mark.parametrize(("how", "first"), [("start", 0), ("promotion", 1), ("promotion", 2)])
+def test_changes_just_after_a_crash_or_promotion_stay(source, copy, how, first):
     tenant_without_keys()
     bucket = source.bucket("")
     deleted, disabled = new_key(), new_key()
@@ -132,13 +132,21 @@ def test_objects_and_revocations_stay_if_nothing_tells_whether_they_are_shared(s
     with copy.in_copy(bucket) as own:
         statements.changed("DELETE FROM database_history WHERE is_current")  # no new history
         statements.changed("UPDATE database_history SET is_current = true")
-        credentials.delete(deleted)
-        credentials.disable(disabled)
-        control.put_document(bucket_id, "policy", '{"Id": "narrow"}')
-        control.put_document(bucket_id, "public_access", "{}")
+        # Nothing proves these to be its own.
+        source.do(own, "put", "new", b"22")
         change(source, own, "held", HOLD)
-        for key in ("new", "replaced here"):
-            source.do(own, "put", key, b"22")
+        control.put_document(bucket_id, "public_access", "{}")
+        credentials.disable(disabled)
+        # The other copy has the state before these.
+        steps = [
+            lambda: credentials.delete(deleted),
+            lambda: control.put_document(bucket_id, "policy", '{"Id": "narrow"}'),
+            lambda: source.do(own, "put", "replaced here", b"22"),
+        ]
+        for step in steps[first:] + steps[:first]:
+            step()
+    credentials.disable(disabled)
+    credentials.enable(disabled)
     source.do(bucket, "delete", "deleted there")
     source.do(bucket, "put", "replaced there", b"333")
     make_journal_newer(copy)
