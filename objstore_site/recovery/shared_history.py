@@ -15,7 +15,6 @@ from psycopg.types.json import Jsonb
 from objstore_site.recovery.staging import Staged
 from storage_nodes.journal.access_tables import IDENTITIES, SWITCHES
 from storage_nodes.journal.rebuild.tables import MARGIN
-from storage_nodes.journal.registry import BY_NAME
 
 # After a crash, PostgreSQL skips up to 32 numbers of a sequence.
 _SKIPPED_IDS = 40
@@ -55,7 +54,6 @@ _CHANGED_ROW = _IDENTITY.format(row="c.body -> 'row'")
 _THEIR_ROWS = " UNION ALL ".join(
     f"SELECT '{table}' AS tbl, to_jsonb(t) AS row FROM later.{table} t"
     for table in (*IDENTITIES, "bucket", "bucket_document")
-    if not BY_NAME[table].codec
 )
 # The first change that the other copy cannot have had, because it has the state from before it.
 _FIRST_UNSEEN = f"""
@@ -70,6 +68,8 @@ SELECT least((
     SELECT min(c.id) FROM beyond c JOIN later.version t USING (bucket_id, key)
      WHERE c.kind IN ('put', 'complete', 'marker') AND (c.body -> 'is_null')::boolean
        AND t.is_null AND -t.rank < c.seq AND t.id::text <> c.body ->> 'id'
+       AND c.body -> 'id' NOT IN (  -- a mirror's version has its owner's rank
+           SELECT body -> 'id' FROM beyond WHERE kind = 'amend' AND body -> 'set' ? 'rank')
 ))
 """
 # Before that, a change may be shared. It counts if its loss would do harm and it grants nothing.
@@ -94,6 +94,11 @@ ELSE EXISTS (
        AND (tbl <> 'auth_user' OR c.body -> 'row' ->> 'username' IN (
            SELECT username FROM later.auth_user t WHERE to_jsonb(t.id) = c.body -> 'row' -> 'id')))
 END"""
+# A transaction that drew a later id can have committed first.
+_MAY_HAVE_OVERTAKEN = f"""(
+    c.kind = 'configuration' AND c.body ->> 'operation' = 'insert'
+    AND c.body ->> 'table' IN {IDENTITIES}
+    AND c.at < (SELECT at + interval '1 s' FROM change WHERE id = %s))"""
 # The other copy had whatever it has journaled, and whatever it has deleted.
 _OWN_CHANGES = f"""
 INSERT INTO own_change
@@ -102,10 +107,11 @@ SELECT id, kind, bucket_id, key, body - 'extents', body ? 'extents', former FROM
    AND NOT EXISTS (SELECT FROM event e WHERE (e.xid, e.id) = (c.xid::text::bigint, c.id)
                                          AND (e.payload ->> 'at')::timestamptz = c.at)
    AND NOT (c.kind = 'configuration' AND c.body ->> 'operation' = 'insert'
-            AND c.body -> 'row' ? 'created' AND {_CHANGED_ROW} IN (
+            AND (c.body -> 'row' ? 'created' OR c.body -> 'row' ->> 'id' LIKE '%%-%%')
+            AND {_CHANGED_ROW} IN (
        SELECT {_IDENTITY.format(row="payload -> 'body' -> 'row'")} FROM event
         WHERE kind = 'configuration' AND payload -> 'body' ->> 'operation' = 'delete'))
-   AND (id >= %s OR {_IS_WORTH_KEEPING})
+   AND (id >= %s OR id >= %s AND NOT {_MAY_HAVE_OVERTAKEN} OR {_IS_WORTH_KEEPING})
 """
 _NEXT_HERE = """
 SELECT first_change, cause = 'rebuild' OR id IN (SELECT history FROM diverged_row)
@@ -139,14 +145,15 @@ def add_own_changes(stage: Staged, fork: Fork) -> None:
     """Add this database's later changes in the shared history to `own_change`."""
     beyond = fork.position, fork.first_change
     times = fork.other_began, fork.other_started
-    [(first, by_time)] = stage.run(_FIRST_IDS, *times, fork.other_first_change, *beyond)
+    [(first, certain)] = stage.run(_FIRST_IDS, *times, fork.other_first_change, *beyond)
     if first is None:
         return
-    proofs = [by_time, stage.run(_FIRST_UNSEEN, *beyond)[0][0]]
     if not fork.was_running:
-        proofs.append(first if _has_exact_position(fork, first) else fork.other_first_change)
+        by_id = first if _has_exact_position(fork, first) else fork.other_first_change
+        certain = min(by_id, certain or by_id)
+    [(unseen,)] = stage.run(_FIRST_UNSEEN, *beyond)
     switches = [{"tbl": table, "name": name, "off": off} for table, name, off in SWITCHES]
-    stage.run(_OWN_CHANGES, *beyond, min(filter(None, proofs), default=None), Jsonb(switches))
+    stage.run(_OWN_CHANGES, *beyond, certain, unseen, unseen, Jsonb(switches))
 
 
 def has_lost_changes(stage: Staged, fork: Fork) -> bool:

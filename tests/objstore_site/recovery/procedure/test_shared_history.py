@@ -1,6 +1,7 @@
 """The database has gone on in a history that another copy of it has left."""
 
 import pytest
+from django.contrib.auth.models import Group, Permission
 
 from buckets import control
 from objstore_core.base.errors import ConfigurationError
@@ -160,3 +161,22 @@ def test_changes_just_after_a_crash_or_promotion_stay(source, copy, how, first):
     assert not copy.sql("SELECT FROM extent WHERE segment_id NOT IN (SELECT id FROM segment)")
     keys = dict(copy.sql("SELECT id, enabled FROM access_key"))
     assert (deleted in keys, keys[disabled]) == (False, False)
+
+
+def test_a_permission_that_it_removed_after_a_promotion_stays_removed(source, copy):
+    tenant_without_keys()
+    admins = Group.objects.create(name="admins")
+    admins.permissions.add(Permission.objects.get(codename="change_user"))
+    copy.fork()
+    leave("promotion")
+    with session.pointed_at(source.target):
+        admins.permissions.clear()
+        Group.objects.create(name="later")
+        statements.changed("UPDATE change SET at = at + '2 s' WHERE body::text LIKE '%%later%%'")
+        statements.rows(COMPARE)
+    make_journal_newer(copy)
+
+    assert copy.recover().merged
+
+    assert not copy.sql("TABLE auth_group_permissions")
+    assert copy.column("SELECT name FROM auth_group ORDER BY 1") == ["admins", "later"]
