@@ -159,10 +159,12 @@ def add_own_changes(stage: Staged, fork: Fork) -> None:
 def has_lost_changes(stage: Staged, fork: Fork) -> bool:
     """Whether a rebuild or the trimming of `change` has taken changes that were its own."""
     next_change, has_margin = next(iter(stage.run(_NEXT_HERE, fork.history)), (None, False))
-    if fork.was_running or stage.run(_REACHES_BACK, fork.position, next_change)[0][0]:
+    if stage.run(_REACHES_BACK, fork.position, next_change)[0][0]:
         return False
     if next_change is None:
         return True
+    if fork.was_running:
+        return not has_margin  # a rebuild's position is higher even if it has nothing more
     last = next_change - (MARGIN if has_margin else 0)
     return last > fork.other_first_change + _SKIPPED_IDS or _has_exact_position(fork, last)
 

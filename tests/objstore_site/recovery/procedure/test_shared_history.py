@@ -83,11 +83,12 @@ def test_a_change_just_before_the_fork_is_not_its_own(source, copy, how):
     assert not copy.column(KEYS)
 
 
-def test_a_merge_is_refused_once_those_changes_are_trimmed(source, copy):
+@pytest.mark.parametrize("how", ["rebuild", "promotion"])
+def test_a_merge_is_refused_once_those_changes_are_trimmed(source, copy, how):
     tenant_without_keys()
     revoked = new_key()
     copy.fork()
-    leave("rebuild")
+    leave(how)
     kept = go_on(source, revoked)
     copy.sql("DELETE FROM change")
     make_journal_newer(copy)
