@@ -23,6 +23,7 @@ class DatabaseHistory(models.Model):
     first_change = models.BigIntegerField()
     lineage = models.UUIDField(null=True, help_text="The journal's lineage when it began")
     began = models.DateTimeField(db_default=Now())
+    inherited = models.JSONField(null=True, help_text="What it has of the history before it")
 
     class Meta:
         db_table = "database_history"

@@ -37,14 +37,31 @@ SELECT EXISTS (SELECT FROM change WHERE kind = 'configuration'
     AND body @> jsonb_build_object('table', 'database_history', 'operation', 'insert',
                                    'row', jsonb_build_object('id', %s::uuid)))
 """
-# Within the journal's own lineage, transaction ids tell what its files lack.
-_OWN_CHANGES = """
+# A promoted standby's history counts the last replicated changes as its own. If the other copy's
+# snapshot hides them, they must not bring back a grant that it has revoked since.
+_WAS_REPLICATED = """(
+    kind = 'configuration' AND body ->> 'operation' <> 'delete'
+    AND pg_visible_in_snapshot(xid, %(visible)s::pg_snapshot) AND at <= (
+        SELECT (inherited ->> 'replayed')::timestamptz FROM database_history WHERE id = %(own)s))"""
+# Those of its own histories, those that the files of its own lineage lack, and those of the shared
+# history after the other copy left it.
+_OWN_CHANGES = f"""
 INSERT INTO own_change
 SELECT id, kind, bucket_id, key, body - 'extents', body ? 'extents', former FROM change c
- WHERE (id >= %s OR %s AND (xid, id) > (%s::text::xid8, %s)
-                       AND NOT pg_visible_in_snapshot(xid, %s::pg_snapshot))
-   AND NOT EXISTS (SELECT FROM event e WHERE (e.xid, e.id) = (c.xid::text::bigint, c.id)
-                                         AND (e.payload ->> 'at')::timestamptz = c.at)
+ WHERE (id >= %(first_own)s AND {_WAS_REPLICATED} IS NOT TRUE
+        OR %(is_own_lineage)s AND (xid, id) > (%(xid)s::text::xid8, %(id)s)
+           AND NOT pg_visible_in_snapshot(xid, %(visible)s::pg_snapshot)
+        OR xid > %(up_to)s::text::xid8 AND id >= %(first_shared)s)
+   AND NOT {shared_history.IS_KNOWN_THERE}
+"""
+# Releases up to 0.5.0 recorded a merge only while a drive was in doubt. Such a recovery may have
+# taken in whatever this database has of other histories and the journal lacks.
+_UNRECORDED_MERGE = """
+SELECT 1 FROM database_history h
+ WHERE id = ANY (%s::uuid[]) AND cause NOT IN ('start', 'rebuild') AND inherited IS NULL
+   AND NOT EXISTS (SELECT FROM diverged_row WHERE history = h.id) AND EXISTS (
+       SELECT FROM database_history o LEFT JOIN later.database_history t USING (id)
+        WHERE o.position > coalesce(t.position, CASE WHEN o.number = 0 THEN -1 END))
 """
 _ROWS = """
 INSERT INTO touched SELECT '{table}', jsonb_build_array({key}), body ->> 'operation', NULL
@@ -122,18 +139,14 @@ def find(stage: Staged) -> bool:
     """
     journal = stage.journal
     own = own_histories(stage)
-    fork, first_change, fork_lineage = own[0] if own else (None, None, None)
     histories = [row[0] for row in own]
     reached = str(journal.lineage), journal.last.xid
     elsewhere = [row[0] for row in stage.run(_FROM_ELSEWHERE, histories, *reached)]
-    if fork and not stage.run(HAS_BEGINNING, fork)[0][0]:
+    fork = shared_history.find(stage)
+    if _has_lost_changes(stage, histories, fork, follows_another=bool(elsewhere)):
         raise ConfigurationError(_CHANGES_ARE_GONE)
-    lineages: set[UUID | None] = {fork_lineage}
-    lineages |= {row[0] for row in stage.run("SELECT lineage FROM journal_state")}
     stage.run_file("divergence_tables.sql")
-    after, visible = journal.snapshot.header.after, journal.about["visible"]
-    stage.run(_OWN_CHANGES, first_change, journal.lineage in lineages, *after, visible)
-    _add_shared_history(stage, follows_another=bool(elsewhere))
+    _fill_own_changes(stage, own, fork)
     stage.run(_RECALL, False, elsewhere)
     stage.run(_EARLIER)
     for name in access_tables.IDENTITIES if elsewhere else ():
@@ -151,15 +164,31 @@ def find(stage: Staged) -> bool:
     return bool(elsewhere)
 
 
-def _add_shared_history(stage: Staged, *, follows_another: bool) -> None:
-    """This database may have gone on in a history that the other copy has left."""
-    if (fork := shared_history.longer_here(stage)) is None:
-        return
-    # An earlier merge raises the position too, and has its own record.
-    is_whole = follows_another or stage.run(HAS_BEGINNING, fork.history)[0][0]
-    if not is_whole and shared_history.has_lost_changes(stage, fork):
-        raise ConfigurationError(_CHANGES_ARE_GONE)
-    shared_history.add_own_changes(stage, fork)
+def _has_lost_changes(
+    stage: Staged, own: list[UUID], fork: shared_history.Fork | None, *, follows_another: bool
+) -> bool:
+    if own and (not stage.run(HAS_BEGINNING, own[0])[0][0] or stage.run(_UNRECORDED_MERGE, own)):
+        return True
+    # An earlier merge raises the position in the shared history too, and has its own record.
+    if fork is None or follows_another or stage.run(HAS_BEGINNING, fork.history)[0][0]:
+        return False
+    return shared_history.has_lost_changes(stage, fork)
+
+
+def _fill_own_changes(
+    stage: Staged, own: list[tuple[Any, ...]], fork: shared_history.Fork | None
+) -> None:
+    history, first_change, lineage = own[0] if own else (None, None, None)
+    lineages = {lineage, *(row[0] for row in stage.run("SELECT lineage FROM journal_state"))}
+    parameters = stage.journal.snapshot.header.after._asdict() | {
+        "visible": stage.journal.about["visible"],
+        "is_own_lineage": stage.journal.lineage in lineages,
+        "own": history,
+        "first_own": first_change,
+        "up_to": fork and fork.up_to,
+        "first_shared": fork and fork.first_change,
+    }
+    stage.connection.execute(_OWN_CHANGES.encode(), parameters)
 
 
 def journaled_key(stage: Staged, table: str) -> str:

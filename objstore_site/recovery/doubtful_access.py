@@ -9,7 +9,7 @@ from __future__ import annotations
 
 from objstore_site.recovery import closing
 from objstore_site.recovery.staging import Staged
-from objstore_site.recovery.tombstones import EVENTS, SHARED
+from objstore_site.recovery.tombstones import EVENTS, SHARED, for_table
 from storage_nodes.journal.registry import BY_NAME
 
 _BUCKET_CREATED = "(SELECT created FROM bucket WHERE id = t.bucket_id)"
@@ -192,7 +192,7 @@ def prepare(stage: Staged) -> None:
     stage.run(_TEMPORARY)
     stage.run(_KEEP_LOCKS)
     for table, columns in _REVERTIBLE.items():
-        stage.run(_for_table(stage, _REVERTED, table), list(columns))
+        stage.run(_sql(stage, _REVERTED, table), list(columns))
 
 
 def find(stage: Staged) -> None:
@@ -200,20 +200,20 @@ def find(stage: Staged) -> None:
     stage.run("ANALYZE merged, earlier")
     stage.run(_AMENDED)
     for table in _REVERTIBLE:
-        stage.run(_for_table(stage, _CHANGED_BACK, table))
+        stage.run(_sql(stage, _CHANGED_BACK, table))
     for table in _tables_in(stage, "merged"):
-        stage.run(_for_table(stage, _ADDED, table))
+        stage.run(_sql(stage, _ADDED, table))
     lineage, snapshot_time = str(stage.journal.lineage), stage.journal.about["at"]
     for table in _tables_in(stage, "earlier"):
         if table != "kms_key":  # their versions are combined, and disabling wins
-            stage.run(_for_table(stage, _KEPT, table), lineage, snapshot_time, snapshot_time)
+            stage.run(_sql(stage, _KEPT, table), lineage, snapshot_time, snapshot_time)
 
 
 def record(stage: Staged) -> None:
     """After any merge: note when the journal made its grants, for a merge that may follow."""
     stage.run("ANALYZE merged")
     for table in _tables_in(stage, "merged"):
-        stage.run(_for_table(stage, _SINCE, table))
+        stage.run(_sql(stage, _SINCE, table))
 
 
 def _tables_in(stage: Staged, changes: str) -> list[str]:
@@ -221,18 +221,18 @@ def _tables_in(stage: Staged, changes: str) -> list[str]:
     return [table for (table,) in found]
 
 
-def _for_table(stage: Staged, statement: str, table: str) -> str:
+def _sql(stage: Staged, statement: str, table: str) -> str:
     described, columns = BY_NAME[table], _IDENTITY.get(table, ("id",))
     names = {
-        "table": table,
-        "kind": described.kind,
-        "key": stage.key(table),
         "identity": f"jsonb_build_array({', '.join(f't.{name}' for name in columns)})",
         "same": " AND ".join(f"o.{name} = t.{name}" for name in columns),
         "created": _CREATED.get(table, "NULL"),
     }
     if table == "version":
-        return statement.format(
+        return for_table(
+            stage,
+            statement,
+            table,
             events=_OWN_VERSION_EVENTS,
             grants=_GRANTING_ACL,
             differs=f"o.tags <> t.tags OR o.acl IS DISTINCT FROM t.acl AND {_GRANTING_ACL}",
@@ -244,8 +244,11 @@ def _for_table(stage: Staged, statement: str, table: str) -> str:
     differs = f"to_jsonb(o) - {harmless} <> to_jsonb(t) - {harmless}"
     if table == "auth_user":  # the merge finds no switch in a row that it has renumbered
         differs += " OR t.is_active AND NOT o.is_active"
-    return statement.format(
-        events=_OWN_ROW_EVENTS.format(decode=decode, **names),
+    return for_table(
+        stage,
+        statement,
+        table,
+        events=for_table(stage, _OWN_ROW_EVENTS, table, decode=decode, **names),
         grants=str(table in _CREATED),
         differs=differs,
         is_relevant=_CHANGES_LOGIN if table == "auth_user" else "true",

@@ -28,6 +28,7 @@ from objstore_site.recovery import (
     merging,
     missed_files,
     protection,
+    shared_history,
 )
 from objstore_site.recovery.staging import Staged, staged
 from objstore_site.schema import functions, newer_release
@@ -266,6 +267,8 @@ def _take_in(connection: Connection, journal: History, plan: Plan, result: Resul
         if plan.goes_back:
             result.protected = protection.keep(stage, keeps_access=not plan.restores_access)
         else:
+            if not plan.accepts_lost_files:
+                shared_history.refuse_undecidable(stage)
             result.merged = merging.merge(stage, keeps_both=plan.cause == AUTOMATIC)
     return stage
 

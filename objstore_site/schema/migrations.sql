@@ -5545,6 +5545,9 @@ CREATE TRIGGER outdated_claim BEFORE UPDATE OF token ON job FOR EACH ROW
           AND current_setting('objstore.protects_kept_files', true) IS DISTINCT FROM 'on')
     EXECUTE FUNCTION defer_outdated_claim();
 
+-- migration storage_nodes.0029_inherited_changes
+ALTER TABLE "database_history" ADD COLUMN "inherited" jsonb NULL;
+
 -- migration tenants.0009_key_names
 ALTER TABLE "access_key" ADD COLUMN "name" text DEFAULT '' NOT NULL;
 CREATE TABLE "access_key_use" ("key_id" text NOT NULL PRIMARY KEY, "at" timestamp with time zone NOT NULL);

@@ -7,9 +7,11 @@ CREATE OR REPLACE FUNCTION history_begin(the_cause text) RETURNS database_histor
 DECLARE
     parent database_history;
     first_id bigint;
+    from_parent jsonb;
     begun database_history;
 BEGIN
     SELECT * INTO parent FROM database_history WHERE is_current;
+    from_parent := history_inherited(parent.id, the_cause);
     IF the_cause = 'start' AND FOUND THEN
         -- Clients may have written before anybody noticed the start.
         SELECT min(id) INTO first_id FROM change
@@ -17,12 +19,49 @@ BEGIN
     END IF;
     DELETE FROM copy_hold WHERE the_cause <> 'start';  -- a recovery moves files
     UPDATE database_history SET is_current = false WHERE is_current;
-    INSERT INTO database_history (id, number, cause, server, is_current, position, first_change, lineage)
+    UPDATE database_history SET inherited = inherited - 'transactions'
+     WHERE began < now() - interval '30 days' AND length(inherited ->> 'transactions') > 1000;
+    INSERT INTO database_history (id, number, cause, server, is_current, position, first_change, lineage, inherited)
     VALUES (gen_random_uuid(), (SELECT coalesce(max(number), 0) + 1 FROM database_history), the_cause,
             history_server(), true, 0, coalesce(first_id, nextval('change_id_seq')),
-            (SELECT lineage FROM journal_state))
+            (SELECT lineage FROM journal_state), from_parent)
     RETURNING * INTO begun;
     RETURN begun;
+END
+$$;
+
+-- history_transaction: identifies a transaction among all copies of the database, which reuse each other's ids.
+CREATE OR REPLACE FUNCTION history_transaction(xid xid8, at timestamptz) RETURNS text LANGUAGE sql STABLE AS $$
+    SELECT left(md5(xid::text || '/' || extract(epoch FROM at)), 16)
+$$;
+
+-- history_inherited: what this copy has of the history that it leaves, in which another copy may go on.
+-- The fields are in docs/formats/journal.md, and objstore_site/recovery/shared_history.py reads them.
+CREATE OR REPLACE FUNCTION history_inherited(the_history uuid, the_cause text) RETURNS jsonb LANGUAGE plpgsql AS $$
+DECLARE
+    most constant integer := 50000;
+    parent database_history;
+    up_to bigint;
+BEGIN
+    SELECT * INTO parent FROM database_history WHERE id = the_history;
+    -- Transactions below the position may have been open, unlike those that are journaled.
+    -- If this server has flushed the journal already, it may have added its own.
+    SELECT least(greatest(xid::text::bigint - (id = 0)::integer, 0),
+                 CASE WHEN origin = journal_origin() AND copied >= pg_postmaster_start_time()
+                      THEN parent.position END)
+      INTO up_to FROM journal_state WHERE the_cause = 'start' AND starts_with(parent.server, origin || '/');
+    up_to := coalesce(up_to, parent.position);
+    RETURN jsonb_strip_nulls(jsonb_build_object(
+        'history', parent.id, 'position', parent.position, 'up_to', up_to,
+        'last_change', (SELECT id FROM change c WHERE c.xid <= up_to::text::xid8 ORDER BY c.xid DESC, id DESC LIMIT 1),
+        'transactions', (
+            SELECT CASE WHEN count(*) <= most THEN coalesce(string_agg(history_transaction(xid, at), ' '), '') END
+              FROM (SELECT DISTINCT xid, at FROM change WHERE xid > up_to::text::xid8 AND id >= parent.first_change
+                     ORDER BY xid, at LIMIT most + 1) later),
+        -- A later time than now shows that this host's clock is behind the former primary's.
+        'replayed', CASE WHEN pg_last_xact_replay_timestamp() < now() THEN pg_last_xact_replay_timestamp() END));
+EXCEPTION WHEN data_corrupted OR index_corrupted THEN
+    RETURN '{}';
 END
 $$;
 

@@ -44,7 +44,7 @@ def current_mark():
 
 
 @contextmanager
-def another_history(source):
+def undone_afterwards(source):
     """The original's rows and journal are afterwards as they were before the block."""
     copy_changes()
     files = {store: dict(store.shards) for store in source.storage.everything.values()}
@@ -52,8 +52,6 @@ def another_history(source):
         tables = [table for (table,) in connection.execute(_TABLES)]
         for table in tables:
             connection.execute(f"CREATE TEMP TABLE saved_{table} AS TABLE {table}")
-        connection.execute("SELECT history_begin('start'); DELETE FROM journal_state")
-        begin()
         yield
         connection.execute("SET session_replication_role = replica")
         for table in tables:
@@ -65,6 +63,14 @@ def another_history(source):
     for store, held in files.items():
         store.shards.clear()
         store.shards.update(held)
+
+
+@contextmanager
+def another_history(source):
+    with undone_afterwards(source):
+        statements.changed("SELECT history_begin('start'); DELETE FROM journal_state")
+        begin()
+        yield
 
 
 def test_a_host_that_returns_does_not_undo_a_restore(source, copy):

@@ -1,12 +1,14 @@
 """The database has gone on in a history that another copy of it has left."""
 
+import psycopg
 import pytest
-from django.contrib.auth.models import Group, Permission
+from django.contrib.auth.models import Group, Permission, User
 
 from buckets import control
 from objstore_core.base.errors import ConfigurationError
 from objstore_core.django_helpers import statements
 from objstore_core.tenants import credentials
+from objstore_site.recovery import procedure
 from storage_nodes.journal.rebuild.tables import MARGIN
 from tests.objstore_site.recovery.procedure.test_closing import create
 from tests.objstore_site.recovery.procedure.test_merging import (
@@ -15,24 +17,37 @@ from tests.objstore_site.recovery.procedure.test_merging import (
     new_key,
     tenant_without_keys,
 )
-from tests.objstore_site.recovery.procedure.test_repeated import make_journal_newer
+from tests.objstore_site.recovery.procedure.test_repeated import (
+    another_history,
+    make_journal_newer,
+    undone_afterwards,
+)
 from tests.support import session
 from tests.support.journals import begin, copy_changes
 
 COMPARE = "SELECT history_compare('[]')"
 KEYS = "SELECT id FROM access_key"
+ON_FORMER_TIMELINE = """
+UPDATE journal_state SET origin = '1/0';
+UPDATE database_history SET server = '1/0/0' WHERE is_current
+"""
 
 
-def leave(how, *, position=None):
+def leave(how, *, position=None, is_recorded=True):
     """The original begins a history and a journal, as a copy does that is taken into use."""
     if position is not None:
         statements.changed("UPDATE database_history SET position = %s WHERE is_current", position)
     if how == "rebuild":
         statements.rows("SELECT setval('change_id_seq', nextval('change_id_seq') + %s)", MARGIN)
-    statements.rows("SELECT history_begin(%s)", "start" if how == "promotion" else how)
     if how == "start":
-        restarted = "journal_origin() || '/' || extract(epoch FROM now())"
-        statements.changed(f"UPDATE database_history SET server = {restarted} WHERE is_current")
+        statements.changed(
+            "UPDATE journal_state SET copied = pg_postmaster_start_time() - '1 s'::interval"
+        )
+    if how == "promotion":
+        statements.changed(ON_FORMER_TIMELINE)
+    statements.rows("SELECT history_begin(%s)", "start" if how == "promotion" else how)
+    if not is_recorded:
+        statements.changed("UPDATE database_history SET inherited = NULL")
     statements.changed("DELETE FROM journal_state")
     begin()
 
@@ -54,8 +69,6 @@ def test_its_later_changes_stay(source, copy, how):
     copy.fork()
     leave(how)
     kept = go_on(source, revoked)
-    if how == "promotion":  # only the time shows that the standby cannot have had them
-        copy.sql("UPDATE change SET at = at + '6 minutes'")
     assert len(copy.sql("TABLE database_history")) == 1
     credentials.delete(shared)
     theirs = new_key()
@@ -72,8 +85,9 @@ def test_a_change_just_before_the_fork_is_not_its_own(source, copy, how):
     statements.rows(COMPARE)
     stale = statements.one("SELECT position FROM database_history")
     key = new_key()
+    journaled = statements.one("SELECT xid::text FROM journal_state")
     copy.fork()
-    statements.changed("UPDATE change SET at = pg_postmaster_start_time() - interval '1 s'")
+    statements.changed("UPDATE journal_state SET xid = %s::xid8", journaled)
     leave(how, position=stale)
     credentials.delete(key)
     make_journal_newer(copy)
@@ -115,40 +129,55 @@ def test_a_database_that_was_rebuilt_up_to_the_fork_takes_the_other_journal(sour
     assert set(copy.column(KEYS)) == {first, second}
 
 
-@pytest.mark.parametrize(("how", "first"), [("start", 0), ("promotion", 1), ("promotion", 2)])
-def test_changes_just_after_a_crash_or_promotion_stay(source, copy, how, first):
+@pytest.mark.parametrize("how", ["start", "promotion"])
+def test_a_database_that_was_rebuilt_beyond_the_fork_refuses_the_other_journal(source, copy, how):
+    tenant_without_keys()
+    revoked = new_key()
+    statements.rows(COMPARE)
+    with undone_afterwards(source):
+        credentials.delete(revoked)
+        kept = new_key()
+        copy_changes()
+        source.rebuild()
+    leave(how)
+    make_journal_newer(copy)
+
+    with pytest.raises(ConfigurationError, match="no longer has all of its changes"):
+        copy.recover()
+
+    assert copy.column(KEYS) == [kept]
+
+
+@pytest.mark.parametrize("how", ["start", "promotion"])
+@pytest.mark.parametrize("is_compared", [False, True])
+def test_changes_just_after_a_crash_or_promotion_stay(source, copy, how, is_compared):
     tenant_without_keys()
     bucket = source.bucket("")
     deleted, disabled = new_key(), new_key()
     bucket_id = create("acme", "settings")
     control.put_document(bucket_id, "policy", '{"Id": "wide"}')
     source.do(bucket, "put", "held", b"1")
-    statements.rows(COMPARE)
-    stale = statements.one("SELECT position FROM database_history")
+    copy_changes()
+    journaled = statements.one("SELECT xid::text FROM journal_state")
     for key in ("deleted there", "replaced there", "replaced here"):
         source.do(bucket, "put", key, b"1")
     copy.fork()
-    statements.changed("UPDATE change SET at = pg_postmaster_start_time() - interval '1 s'")
-    statements.rows("SELECT setval('change_id_seq', nextval('change_id_seq') + 32)")  # a crash
-    leave(how, position=stale)
+    statements.changed("UPDATE journal_state SET xid = %s::xid8", journaled)
+    leave(how, position=int(journaled))
     with copy.in_copy(bucket) as own:
         statements.changed("DELETE FROM database_history WHERE is_current")  # no new history
         statements.changed("UPDATE database_history SET is_current = true")
-        # Nothing proves these to be its own.
+        source.do(own, "put", "replaced here", b"22")
         source.do(own, "put", "new", b"22")
         change(source, own, "held", HOLD)
         control.put_document(bucket_id, "public_access", "{}")
         credentials.disable(disabled)
-        # The other copy has the state before these.
-        steps = [
-            lambda: credentials.delete(deleted),
-            lambda: control.put_document(bucket_id, "policy", '{"Id": "narrow"}'),
-            lambda: source.do(own, "put", "replaced here", b"22"),
-        ]
-        for step in steps[first:] + steps[:first]:
-            step()
-    credentials.disable(disabled)
-    credentials.enable(disabled)
+        credentials.delete(deleted)
+        control.put_document(bucket_id, "policy", '{"Id": "narrow"}')
+        if is_compared:
+            statements.rows(COMPARE)
+        else:
+            statements.changed("UPDATE database_history SET position = %s", int(journaled))
     source.do(bucket, "delete", "deleted there")
     source.do(bucket, "put", "replaced there", b"333")
     make_journal_newer(copy)
@@ -164,6 +193,145 @@ def test_changes_just_after_a_crash_or_promotion_stay(source, copy, how, first):
     assert (deleted in keys, keys[disabled]) == (False, False)
 
 
+def test_a_membership_that_it_added_just_after_a_promotion_stays(source, copy):
+    tenant_without_keys()
+    user, group = User.objects.create(username="ann"), Group.objects.create(name="restricted")
+    copy.fork()
+    leave("promotion")
+    with session.pointed_at(source.target):
+        user.groups.add(group)
+    make_journal_newer(copy)
+
+    assert copy.recover().merged
+
+    assert copy.column("SELECT user_id FROM auth_user_groups") == [user.pk]
+
+
+def test_a_transaction_that_was_open_at_the_promotion_is_its_own(source, copy):
+    tenant_without_keys()
+    revoked = new_key()
+    copy.fork()
+    with psycopg.connect(source.target) as slow:
+        slow.execute("DELETE FROM access_key WHERE id = %s", [revoked])
+        Group.objects.create(name="overtakes it")
+        statements.rows(COMPARE)
+        statements.changed(ON_FORMER_TIMELINE)
+        statements.rows("SELECT history_begin('start')")
+    statements.changed("DELETE FROM journal_state")
+    begin()
+    make_journal_newer(copy)
+
+    assert copy.recover().merged
+
+    assert not copy.column(KEYS)
+
+
+def test_a_promoted_copy_does_not_bring_back_a_replicated_key(source, copy):
+    tenant_without_keys()
+    statements.rows(COMPARE)
+    stale = statements.one("SELECT position FROM database_history")
+    shared = new_key()
+    copy.fork()
+    copy.sql("UPDATE database_history SET position = %s", stale)
+    [replayed] = copy.column("SELECT now()")
+    with session.pointed_at(source.target):
+        own = new_key()
+        statements.rows("SELECT history_begin('start')")
+    copy.sql(
+        "UPDATE database_history SET inherited = inherited || jsonb_build_object('replayed', %s)",
+        replayed,
+    )
+    credentials.delete(shared)
+    statements.changed("DELETE FROM journal_state")
+    begin()  # its snapshot hides both events
+    make_journal_newer(copy)
+
+    assert copy.recover().merged
+
+    assert copy.column(KEYS) == [own]
+
+
+def test_without_a_record_the_operator_decides_about_changes_near_the_fork(source, copy):
+    tenant_without_keys()
+    revoked = new_key()
+    copy.fork()
+    leave("promotion", is_recorded=False)
+    kept = go_on(source, revoked)
+    make_journal_newer(copy)
+
+    with pytest.raises(ConfigurationError, match="has not recorded which"):
+        copy.recover()
+    with pytest.raises(ConfigurationError, match="has not recorded which"):
+        copy.recover(cause=procedure.AUTOMATIC, accepts_gaps=True)
+    assert copy.recover(accepts_gaps=True).merged
+
+    assert copy.column(KEYS) == [kept]
+
+
+@pytest.mark.parametrize(("how", "later"), [("promotion", "6 minutes"), ("rebuild", "0")])
+def test_without_a_record_changes_that_are_clearly_its_own_stay(source, copy, how, later):
+    tenant_without_keys()
+    revoked = new_key()
+    copy.fork()
+    leave(how, is_recorded=False)
+    kept = go_on(source, revoked)
+    copy.sql("UPDATE change SET at = at + %s::interval", later)
+    make_journal_newer(copy)
+
+    assert copy.recover().merged
+
+    assert copy.column(KEYS) == [kept]
+
+
+def test_a_merge_does_not_undo_one_that_an_earlier_release_did_not_record(source, copy):
+    tenant_without_keys()
+    revoked = new_key()
+    copy.fork()
+    with another_history(source):
+        credentials.delete(revoked)
+        make_journal_newer(copy)
+        assert copy.recover().merged
+    copy.sql("DELETE FROM diverged_row; UPDATE database_history SET inherited = NULL")
+    new_key()
+    make_journal_newer(copy)
+
+    with pytest.raises(ConfigurationError, match="no longer has all of its changes"):
+        copy.recover()
+
+    assert not copy.column(KEYS)
+
+
+def test_an_earlier_release_s_recovery_without_a_journal_allows_a_merge(source, copy):
+    tenant_without_keys()
+    copy.fork(recovered=True)
+    copy.sql("DELETE FROM diverged_row; UPDATE database_history SET inherited = NULL")
+    theirs = new_key()
+    make_journal_newer(copy)
+
+    assert copy.recover().merged
+
+    assert copy.column(KEYS) == [theirs]
+
+
+def test_a_long_list_of_transactions_is_left_out_or_dropped_after_a_month(source):
+    statements.rows(COMPARE)
+    insert = """
+        INSERT INTO change (kind, at)
+        SELECT 'forget', now() + n * interval '1 us' FROM generate_series(1, %s) n"""
+    listed = (
+        "SELECT inherited ? 'transactions' FROM database_history WHERE number > 1 ORDER BY number"
+    )
+    for count in (100, 50_001):
+        statements.changed(insert, count)
+        statements.rows("SELECT history_begin('standby')")
+    assert statements.rows(listed) == [(True,), (False,)]
+
+    statements.changed("UPDATE database_history SET began = now() - interval '31 days'")
+    statements.rows("SELECT history_begin('standby')")
+
+    assert statements.rows(listed) == [(False,), (False,), (True,)]
+
+
 def test_a_permission_that_it_removed_after_a_promotion_stays_removed(source, copy):
     tenant_without_keys()
     admins = Group.objects.create(name="admins")
@@ -173,8 +341,6 @@ def test_a_permission_that_it_removed_after_a_promotion_stays_removed(source, co
     with session.pointed_at(source.target):
         admins.permissions.clear()
         Group.objects.create(name="later")
-        statements.changed("UPDATE change SET at = at + '2 s' WHERE body::text LIKE '%%later%%'")
-        statements.rows(COMPARE)
     make_journal_newer(copy)
 
     assert copy.recover().merged
