@@ -52,7 +52,16 @@ SELECT id, kind, bucket_id, key, body - 'extents', body ? 'extents', former FROM
         OR %(is_own_lineage)s AND (xid, id) > (%(xid)s::text::xid8, %(id)s)
            AND NOT pg_visible_in_snapshot(xid, %(visible)s::pg_snapshot)
         OR xid > %(up_to)s::text::xid8 AND id >= %(first_shared)s)
-   AND NOT {shared_history.IS_KNOWN_THERE}
+   AND {shared_history.IS_NOT_LISTED_THERE}
+"""
+# The other copy had whatever it has deleted. The time tells rows with a chosen or serial id apart.
+_SHARED_IDENTITIES = """
+DELETE FROM own_change c USING event e, LATERAL (SELECT e.payload -> 'body' AS body) theirs
+ WHERE e.kind = 'configuration' AND c.body ->> 'table' = ANY (%s)
+   AND (c.body ->> 'operation', theirs.body ->> 'operation') = ('insert', 'delete')
+   AND c.body -> 'table' = theirs.body -> 'table'
+   AND c.body #> '{row,id}' = theirs.body #> '{row,id}'
+   AND (c.body #>> '{row,created}')::timestamptz = (theirs.body #>> '{row,created}')::timestamptz
 """
 # Releases up to 0.5.0 recorded a merge only while a drive was in doubt. Such a recovery may have
 # taken in whatever this database has of other histories and the journal lacks.
@@ -189,6 +198,7 @@ def _fill_own_changes(
         "first_shared": fork and fork.first_change,
     }
     stage.connection.execute(_OWN_CHANGES.encode(), parameters)
+    stage.run(_SHARED_IDENTITIES, list(access_tables.IDENTITIES))
 
 
 def journaled_key(stage: Staged, table: str) -> str:

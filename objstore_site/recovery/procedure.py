@@ -267,9 +267,9 @@ def _take_in(connection: Connection, journal: History, plan: Plan, result: Resul
         if plan.goes_back:
             result.protected = protection.keep(stage, keeps_access=not plan.restores_access)
         else:
-            if not plan.accepts_lost_files:
-                shared_history.refuse_undecidable(stage)
+            doubts = shared_history.undecidable(stage, is_accepted=plan.accepts_lost_files)
             result.merged = merging.merge(stage, keeps_both=plan.cause == AUTOMATIC)
+            result.merged.conflicts += doubts
     return stage
 
 

@@ -14,12 +14,13 @@ from objstore_core.base.errors import ConfigurationError
 from objstore_site.recovery.staging import Staged
 from storage_nodes.journal.rebuild.tables import MARGIN
 
-# Whether the other copy has the change `c`, as its journal or one of its histories says.
-IS_KNOWN_THERE = """(
-    EXISTS (SELECT FROM event e WHERE (e.xid, e.id) = (c.xid::text::bigint, c.id)
+# Neither the other copy's journal nor its histories list the change `c`. Both terms are anti-joins.
+IS_NOT_LISTED_THERE = """
+NOT EXISTS (SELECT FROM event e WHERE (e.xid, e.id) = (c.xid::text::bigint, c.id)
                                   AND (e.payload ->> 'at')::timestamptz = c.at)
-    OR history_transaction(c.xid, c.at) IN (
-        SELECT string_to_table(inherited ->> 'transactions', ' ') FROM later.database_history))"""
+AND NOT EXISTS (
+    SELECT FROM later.database_history, string_to_table(inherited ->> 'transactions', ' ') listed
+     WHERE listed = history_transaction(c.xid, c.at))"""
 
 # A position that has risen since the records were made comes from a recovery, and counts instead.
 # This database's own position counts only as far as it has the changes.
@@ -32,9 +33,10 @@ WITH shared AS (
      WHERE o.number > 0 ORDER BY o.number DESC LIMIT 1
 ), records AS (
     SELECT max(r.position) AS position, max(r.up_to) AS up_to, max(r.last_change) AS last_change
-      FROM shared, later.database_history, jsonb_to_record(inherited)
-           r (history uuid, position bigint, up_to bigint, last_change bigint, transactions text)
-     WHERE r.history = shared.id AND r.transactions IS NOT NULL
+      FROM shared, later.database_history, jsonb_to_record(
+           CASE WHEN inherited ->> 'history' = shared.id::text AND inherited ? 'transactions'
+                THEN inherited ELSE inherited -> 'accepted' -> shared.id::text END
+           ) r (position bigint, up_to bigint, last_change bigint)
 )
 SELECT s.id, s.first_change,
        greatest(r.up_to, CASE WHEN s.position > coalesce(r.position, -1) THEN s.position END),
@@ -48,8 +50,8 @@ SELECT s.id, s.first_change,
 """
 # The margin is for the hosts' clocks.
 _MAY_BE_SHARED = f"""
-SELECT 1 FROM change c WHERE xid > %s::text::xid8 AND id >= %s AND at < %s + interval '5 minutes'
-   AND NOT {IS_KNOWN_THERE} LIMIT 1
+SELECT count(*) FROM change c
+ WHERE xid > %s::text::xid8 AND id >= %s AND at < %s + interval '5 minutes' AND {IS_NOT_LISTED_THERE}
 """
 _NEXT_HERE = """
 SELECT first_change, cause FROM database_history
@@ -80,18 +82,24 @@ def find(stage: Staged) -> Fork | None:
     return fork if fork and (fork.is_longer_here or not fork.unrecorded) else None
 
 
-def refuse_undecidable(stage: Staged) -> None:
-    """Raises `ConfigurationError` if nothing tells whether some changes here are shared."""
+def undecidable(stage: Staged, *, is_accepted: bool) -> list[str]:
+    """If nothing tells whether some changes here are shared, refuse, or return a warning."""
     fork = find(stage)
     if fork is None or fork.unrecorded is None:
-        return
-    if stage.run(_MAY_BE_SHARED, fork.up_to, fork.first_change, fork.unrecorded):
+        return []
+    if not stage.run(_MAY_BE_SHARED, fork.up_to, fork.first_change, fork.unrecorded)[0][0]:
+        return []
+    text = (
+        "The other copy of the database has not recorded which of this one's changes it had when"
+        f" it was taken into use, at {fork.unrecorded:%Y-%m-%d %H:%M} UTC. If they all count as"
+        " this database's own, an object or a setting from just before the copy was made can stay"
+        " although the other copy has removed it."
+    )
+    if not is_accepted:
         raise ConfigurationError(
-            "The other copy of the database has not recorded which of this one's changes it had"
-            f" when it was taken into use, at {fork.unrecorded:%Y-%m-%d %H:%M} UTC. Nothing was"
-            " changed. `objstore reconcile --accept-gaps` keeps them all, even a key or an object"
-            " from the seconds before the copy was made that the other copy has deleted."
+            f"{text} Nothing was changed. `objstore reconcile --accept-gaps` accepts that."
         )
+    return [text]
 
 
 def has_lost_changes(stage: Staged, fork: Fork) -> bool:

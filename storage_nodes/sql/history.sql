@@ -1,17 +1,22 @@
 -- Which histories this database contains, and whether it covers what its drives hold.
 -- See docs/adr/0031-recovery.md.
 
--- history_begin: end the current history and begin the next. The end is a journaled change, so the
--- journal has the final position of every history but the last.
 CREATE OR REPLACE FUNCTION history_begin(the_cause text) RETURNS database_history LANGUAGE plpgsql AS $$
+BEGIN
+    RETURN history_begin_with(the_cause, history_inherited(NULL, false));
+END
+$$;
+
+-- history_begin_with: end the current history and begin the next. The end is a journaled change, so the
+-- journal has the final position of every history but the last.
+CREATE OR REPLACE FUNCTION history_begin_with(the_cause text, from_parent jsonb) RETURNS database_history
+LANGUAGE plpgsql AS $$
 DECLARE
     parent database_history;
     first_id bigint;
-    from_parent jsonb;
     begun database_history;
 BEGIN
     SELECT * INTO parent FROM database_history WHERE is_current;
-    from_parent := history_inherited(parent.id, the_cause);
     IF the_cause = 'start' AND FOUND THEN
         -- Clients may have written before anybody noticed the start.
         SELECT min(id) INTO first_id FROM change
@@ -37,26 +42,34 @@ $$;
 
 -- history_inherited: what this copy has of the history that it leaves, in which another copy may go on.
 -- The fields are in docs/formats/journal.md, and objstore_site/recovery/shared_history.py reads them.
-CREATE OR REPLACE FUNCTION history_inherited(the_history uuid, the_cause text) RETURNS jsonb LANGUAGE plpgsql AS $$
+-- A recovery passes the position without the marks that it only accepted, and whether it took in a journal.
+CREATE OR REPLACE FUNCTION history_inherited(contained bigint, has_merged boolean) RETURNS jsonb LANGUAGE plpgsql AS $$
 DECLARE
     most constant integer := 50000;
     parent database_history;
     up_to bigint;
+    listed_after xid8;
 BEGIN
-    SELECT * INTO parent FROM database_history WHERE id = the_history;
+    SELECT * INTO parent FROM database_history WHERE is_current;
+    contained := coalesce(contained, parent.position);
     -- Transactions below the position may have been open, unlike those that are journaled.
     -- If this server has flushed the journal already, it may have added its own.
     SELECT least(greatest(xid::text::bigint - (id = 0)::integer, 0),
                  CASE WHEN origin = journal_origin() AND copied >= pg_postmaster_start_time()
-                      THEN parent.position END)
-      INTO up_to FROM journal_state WHERE the_cause = 'start' AND starts_with(parent.server, origin || '/');
-    up_to := coalesce(up_to, parent.position);
+                      THEN contained END)
+      INTO up_to FROM journal_state WHERE NOT has_merged AND starts_with(parent.server, origin || '/');
+    up_to := coalesce(up_to, contained);
+    listed_after := up_to::text::xid8;
+    IF up_to = 0 THEN  -- as after a recovery; `change` has no index on `id`
+        listed_after := coalesce((SELECT xid FROM change WHERE id < parent.first_change
+                                   ORDER BY xid DESC, id DESC LIMIT 1), '0');
+    END IF;
     RETURN jsonb_strip_nulls(jsonb_build_object(
         'history', parent.id, 'position', parent.position, 'up_to', up_to,
         'last_change', (SELECT id FROM change c WHERE c.xid <= up_to::text::xid8 ORDER BY c.xid DESC, id DESC LIMIT 1),
         'transactions', (
             SELECT CASE WHEN count(*) <= most THEN coalesce(string_agg(history_transaction(xid, at), ' '), '') END
-              FROM (SELECT DISTINCT xid, at FROM change WHERE xid > up_to::text::xid8 AND id >= parent.first_change
+              FROM (SELECT DISTINCT xid, at FROM change WHERE xid > listed_after AND id >= parent.first_change
                      ORDER BY xid, at LIMIT most + 1) later),
         -- A later time than now shows that this host's clock is behind the former primary's.
         'replayed', CASE WHEN pg_last_xact_replay_timestamp() < now() THEN pg_last_xact_replay_timestamp() END));

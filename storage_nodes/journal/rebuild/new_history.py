@@ -75,6 +75,13 @@ VALUES (%s, 'database_history', jsonb_build_array(%s::uuid), 'accepted', to_json
 """
 # The other rows say what their recovery has changed, and this one must not count as such a record.
 _NO_RECOVERY = UUID(int=0)
+_BEGIN = """
+SELECT history_begin_with(%(cause)s, history_inherited(
+           (%(accepted)s -> parent #>> '{up_to}')::bigint, %(has_merged)s)
+       || jsonb_build_object('accepted', %(accepted)s - ARRAY(
+           SELECT id::text FROM database_history WHERE is_current OR server = '')))
+  FROM (SELECT (SELECT id::text FROM database_history WHERE is_current) AS parent) one
+"""
 _ABSENT_IN_USE = """
 SELECT count(*) FROM drive WHERE state NOT IN ('gone', 'removed') AND uuid <> ALL (%s)
 """
@@ -144,12 +151,7 @@ def begin_history(
     `with_missed_files` stay ahead too, but their marks are accepted.
     """
     accepted = [one for one in directories if one not in left_ahead]
-    contained = _contained(connection, accepted, journal)
-    for mark in uncovered(connection, accepted).values():
-        connection.execute(_ACCEPT, (mark.history, mark.position))
-    for history, position in connection.execute(_POSITIONS).fetchall():
-        if contained.get(history, position) < position:
-            connection.execute(_RECORD_ACCEPTED, (_NO_RECOVERY, history, contained[history]))
+    incomplete = _accept_marks(connection, accepted, journal)
     present = [one.drive for one in directories]
     connection.execute(_PRESENT, [[one.drive for one in accepted if one not in with_missed_files]])
     number = _last_known_file(connection, directories, journal)
@@ -157,7 +159,8 @@ def begin_history(
     connection.execute(_EXAMINE_AGAIN, [present])
     connection.execute(_LEFT_AHEAD, [[one.drive for one in (*left_ahead, *with_missed_files)]])
     connection.execute(_RETIRE_DEAD)
-    connection.execute("SELECT history_begin(%s)", [cause])
+    inherited = {"accepted": Jsonb(incomplete), "has_merged": journal is not None}
+    connection.execute(_BEGIN, {"cause": cause, **inherited})
     connection.execute("DELETE FROM journal_state; DELETE FROM metadata_check")
     connection.execute("SELECT namespace_recovered()")
     connection.execute("SELECT audit_recovered(%s)", [cause])
@@ -171,6 +174,21 @@ def begin_history(
         f"{counted(in_doubt, 'drive')} may have newer data. Nothing is collected until"
         " `objstore status` no longer says so."
     ]
+
+
+def _accept_marks(
+    connection: Connection, accepted: Sequence[Directory], journal: History | None
+) -> dict[str, dict[str, int]]:
+    """Returns the histories whose position is now higher than the changes that are here."""
+    contained = _contained(connection, accepted, journal)
+    for mark in uncovered(connection, accepted).values():
+        connection.execute(_ACCEPT, (mark.history, mark.position))
+    incomplete = {}
+    for history, position in connection.execute(_POSITIONS).fetchall():
+        if contained.get(history, position) < position:
+            connection.execute(_RECORD_ACCEPTED, (_NO_RECOVERY, history, contained[history]))
+            incomplete[str(history)] = {"position": position, "up_to": contained[history]}
+    return incomplete
 
 
 def _contained(

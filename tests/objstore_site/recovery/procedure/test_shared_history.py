@@ -1,5 +1,8 @@
 """The database has gone on in a history that another copy of it has left."""
 
+from unittest.mock import Mock
+from uuid import uuid4
+
 import psycopg
 import pytest
 from django.contrib.auth.models import Group, Permission, User
@@ -9,7 +12,9 @@ from objstore_core.base.errors import ConfigurationError
 from objstore_core.django_helpers import statements
 from objstore_core.tenants import credentials
 from objstore_site.recovery import procedure
+from storage_nodes.journal.rebuild import new_history
 from storage_nodes.journal.rebuild.tables import MARGIN
+from storage_nodes.node.history_mark import Mark
 from tests.objstore_site.recovery.procedure.test_closing import create
 from tests.objstore_site.recovery.procedure.test_merging import (
     HOLD,
@@ -207,7 +212,8 @@ def test_a_membership_that_it_added_just_after_a_promotion_stays(source, copy):
     assert copy.column("SELECT user_id FROM auth_user_groups") == [user.pk]
 
 
-def test_a_transaction_that_was_open_at_the_promotion_is_its_own(source, copy):
+@pytest.mark.parametrize("cause", ["start", "standby"])
+def test_a_transaction_that_was_open_at_the_promotion_is_its_own(source, copy, cause):
     tenant_without_keys()
     revoked = new_key()
     copy.fork()
@@ -216,7 +222,7 @@ def test_a_transaction_that_was_open_at_the_promotion_is_its_own(source, copy):
         Group.objects.create(name="overtakes it")
         statements.rows(COMPARE)
         statements.changed(ON_FORMER_TIMELINE)
-        statements.rows("SELECT history_begin('start')")
+        statements.rows("SELECT history_begin(%s)", cause)
     statements.changed("DELETE FROM journal_state")
     begin()
     make_journal_newer(copy)
@@ -254,17 +260,22 @@ def test_a_promoted_copy_does_not_bring_back_a_replicated_key(source, copy):
 def test_without_a_record_the_operator_decides_about_changes_near_the_fork(source, copy):
     tenant_without_keys()
     revoked = new_key()
+    statements.rows(COMPARE)
+    stale = statements.one("SELECT position FROM database_history")
+    shared = new_key()
     copy.fork()
-    leave("promotion", is_recorded=False)
+    leave("promotion", position=stale, is_recorded=False)
     kept = go_on(source, revoked)
+    credentials.delete(shared)
     make_journal_newer(copy)
 
     with pytest.raises(ConfigurationError, match="has not recorded which"):
         copy.recover()
     with pytest.raises(ConfigurationError, match="has not recorded which"):
         copy.recover(cause=procedure.AUTOMATIC, accepts_gaps=True)
-    assert copy.recover(accepts_gaps=True).merged
+    [warning] = copy.recover(accepts_gaps=True).merged.conflicts
 
+    assert "has not recorded which" in warning
     assert copy.column(KEYS) == [kept]
 
 
@@ -347,3 +358,36 @@ def test_a_permission_that_it_removed_after_a_promotion_stays_removed(source, co
 
     assert not copy.sql("TABLE auth_group_permissions")
     assert copy.column("SELECT name FROM auth_group ORDER BY 1") == ["admins", "later"]
+
+
+@pytest.mark.parametrize("is_parent", [True, False])
+def test_changes_that_the_other_copy_knows_only_from_a_mark_stay(source, copy, is_parent):
+    tenant_without_keys()
+    revoked = new_key()
+    copy.fork()
+    kept = go_on(source, revoked)
+    [(history, position)] = copy.sql("SELECT id, position FROM database_history")
+    drive = Mock(drive=uuid4(), mark=lambda: Mark(history=history, position=position), journal=list)
+    if not is_parent:  # as if a restore had taken that history from the journal
+        statements.changed("UPDATE database_history SET is_current = false, number = 0")
+    with psycopg.connect(source.url) as connection:
+        new_history.begin_history(connection, [drive], "restore")
+    assert statements.one("SELECT max(position) FROM database_history") == position
+    statements.changed("DELETE FROM drive_coverage")
+    begin()
+    make_journal_newer(copy)
+
+    assert copy.recover().merged
+
+    assert copy.column(KEYS) == [kept]
+
+
+def test_a_start_after_a_recovery_lists_only_what_followed_it(source):
+    tenant_without_keys()
+    statements.changed("SELECT history_begin('restore'); DELETE FROM journal_state")
+    Group.objects.create(name="before the first health check")
+
+    statements.rows("SELECT history_begin('start')")
+
+    listed = "SELECT inherited ->> 'transactions' FROM database_history WHERE is_current"
+    assert len(statements.one(listed).split()) == 1
