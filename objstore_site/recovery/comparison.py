@@ -20,6 +20,13 @@ from storage_nodes.policy import policy
 _SAMPLED_SEGMENTS = 500
 _STATE = "SELECT lineage, number, xid::text::bigint, id FROM journal_state"
 _HAS_CHANGE = "SELECT FROM change WHERE (xid, id) = (%s::text::xid8, %s)"
+# Two copies of a database draw the same ids, so the time tells their changes apart.
+_IS_FOREIGN = """
+SELECT EXISTS (SELECT FROM change WHERE xid <= %(xid)s::text::xid8) AND NOT EXISTS (
+    SELECT FROM change
+     WHERE (xid, id) = (%(xid)s::text::xid8, %(id)s)
+       AND at = (%(entry)s::json ->> 'at')::timestamptz)
+"""
 _LAST_FILE = """
 SELECT p.last_number, p.drives FROM journal_placement p, journal_state s
  WHERE p.last_number >= s.snapshot ORDER BY p.last_number DESC, p.recorded DESC LIMIT 1
@@ -71,6 +78,14 @@ def drives_have_more(connection: Connection, directories: Sequence[Directory]) -
     # A kill between writing a file and recording it leaves the journal ahead of the cursor.
     is_further = journal.lineage == lineage and journal.last > Place(*reached)
     return is_further and not connection.execute(_HAS_CHANGE, journal.last).rowcount
+
+
+def ends_with_foreign_change(connection: Connection, journal: history.History) -> bool:
+    """Whether another copy of the database has continued this one's journal, however far."""
+    if (last := journal.last_entry()) is None:
+        return False
+    change = {"xid": last.xid, "id": last.id, "entry": bytes(last.payload).decode()}
+    return bool(connection.execute(_IS_FOREIGN, change).fetchall()[0][0])
 
 
 def database_has_more(connection: Connection, directories: Sequence[Directory]) -> bool:

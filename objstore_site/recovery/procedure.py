@@ -45,6 +45,11 @@ RESTORE, STANDBY, RECONCILE = "restore", "standby", "reconcile"
 AUTOMATIC = "automatic"
 
 _GIVEN_UP = "A member's copy of the database could not be merged. Its last commits are given up."
+_TWO_WRITERS = (
+    "Two copies of the database have written the same journal, so its changes cannot be told apart."
+    " Nothing was changed. `objstore reconcile --discard` keeps this database as it is, and moves"
+    " unknown files to quarantine."
+)
 _SETTINGS = """
 SET LOCAL statement_timeout = 0; SET LOCAL idle_in_transaction_session_timeout = 0;
 SET LOCAL timezone = 'UTC'; SET LOCAL objstore.namespace_copy = 'on'
@@ -178,6 +183,8 @@ def run(
         missed = {one: lineage for one, lineage in missed.items() if one in accepted}
         waiting, unreadable = _still_missed(directories, missed, journal)
         if not plan.discards:
+            if new_history.rival_writers(connection, accepted, journal):
+                raise ConfigurationError(_TWO_WRITERS)
             result.gaps += [
                 *new_history.missing_journal(connection, accepted, journal),
                 *unreadable,
@@ -243,11 +250,7 @@ def _left_ahead(
 
 def _take_in(connection: Connection, journal: History, plan: Plan, result: Result) -> Staged:
     if journal.is_mixed:
-        raise ConfigurationError(
-            "Two copies of the database have written the same journal, so its changes cannot be"
-            " told apart. Nothing was changed. `objstore reconcile --discard` keeps this database"
-            " as it is, and moves unknown files to quarantine."
-        )
+        raise ConfigurationError(_TWO_WRITERS)
     result.gaps += journal.gaps
     refuse_gaps(result.gaps, plan.accepts_lost_files)
     with staged(connection, journal) as stage:
@@ -316,10 +319,12 @@ def _without_waiting_files(
 def _unless_own(
     connection: Connection, directories: Sequence[Directory], lineage: UUID | None
 ) -> History | None:
-    """The journal of that lineage, unless it is the database's own and has nothing newer."""
+    """The journal of that lineage, unless it is the database's own and has nothing else."""
     found = history.find(directories, lineage=lineage) if lineage else None
     is_own = any(row[0] == lineage for row in connection.execute(_JOURNAL_STATE))
-    return found if not is_own or _newer(connection, found) else None
+    if found is None or not is_own or _newer(connection, found):
+        return found
+    return found if comparison.ends_with_foreign_change(connection, found) else None
 
 
 def _newer(connection: Connection, journal: History | None) -> bool:

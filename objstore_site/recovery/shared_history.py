@@ -51,7 +51,8 @@ SELECT s.id, s.first_change,
 # The margin is for the hosts' clocks.
 _MAY_BE_SHARED = f"""
 SELECT count(*) FROM change c
- WHERE xid > %s::text::xid8 AND id >= %s AND at < %s + interval '5 minutes' AND {IS_NOT_LISTED_THERE}
+ WHERE xid > %s::text::xid8 AND id >= %s AND at < %s + interval '5 minutes'
+   AND {IS_NOT_LISTED_THERE}
 """
 _NEXT_HERE = """
 SELECT first_change, cause FROM database_history

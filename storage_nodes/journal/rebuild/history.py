@@ -135,6 +135,11 @@ class History:
             [(file.header.after, file.footer.last) for file in self._original],
         )
 
+    def last_entry(self) -> Entry | None:
+        """The newest change after the snapshot."""
+        file = max(self.segments, key=lambda one: one.footer.last, default=None)
+        return file and max(_entries(file), key=lambda one: (one.xid, one.id), default=None)
+
     def snapshot_rows(self) -> Iterator[tuple[str, bytes]]:
         """Table and row (as its entry's JSON) of everything the snapshot holds."""
         for entry in _entries(self.snapshot):

@@ -115,14 +115,36 @@ def missing_journal(
 
     A mark that is merely ahead of its own journal stands for the last seconds before a crash.
     """
-    reached: dict[UUID, int] = dict(connection.execute(_JOURNALED).fetchall())
-    if journal is not None:
-        reached[journal.lineage] = max(reached.get(journal.lineage, 0), journal.last.xid)
+    reached = _journaled(connection, journal)
     return [
         f"{directory.path} was written by a newer database than any that was found"
         for directory, mark in uncovered(connection, directories).items()
         if mark.lineage and mark.journaled > reached.get(mark.lineage, -1)
     ]
+
+
+def rival_writers(
+    connection: Connection, directories: Sequence[Directory], journal: History | None
+) -> list[str]:
+    """Evidence that another copy of the database wrote to the same journal, and got less far.
+
+    With a single writer, the database would have the history that a mark's journal had reached.
+    """
+    reached = _journaled(connection, journal)
+    positions: dict[UUID, int] = dict(connection.execute(_POSITIONS).fetchall())
+    return [
+        f"{directory.path} was written by another copy of the database, which used the same journal"
+        for directory, mark in uncovered(connection, directories).items()
+        if mark.lineage
+        and positions.get(mark.history, 0) < mark.journaled < reached.get(mark.lineage, 0)
+    ]
+
+
+def _journaled(connection: Connection, journal: History | None) -> dict[UUID, int]:
+    reached: dict[UUID, int] = dict(connection.execute(_JOURNALED).fetchall())
+    if journal is not None:
+        reached[journal.lineage] = max(reached.get(journal.lineage, 0), journal.last.xid)
+    return reached
 
 
 def lacks_journal_files(

@@ -149,6 +149,7 @@ def _fill(
     connection.execute("SELECT ledger_recount(), reset_digests(), resume_access_epoch()")
     new_history.record_position(connection, told)
     report.gaps += new_history.missing_journal(connection, found, told)
+    report.gaps += new_history.rival_writers(connection, found, told)
     refuse_gaps(report.gaps, accept_gaps)
     lacks_files = new_history.lacks_journal_files(connection, found, told)
     connection.execute(_SEED_CLOCK, [report.reached])

@@ -1,0 +1,62 @@
+"""A copy of the database that was only restarted goes on with the same journal as the original."""
+
+import pytest
+
+from objstore_core.base.errors import ConfigurationError
+from objstore_core.django_helpers import statements
+from objstore_core.tenants import credentials
+from objstore_site.recovery import procedure
+from storage_nodes.journal.rebuild.directories import Directory
+from tests.objstore_site.recovery.procedure.test_merging import new_key, tenant_without_keys
+from tests.objstore_site.recovery.procedure.test_repeated import current_mark, undone_afterwards
+from tests.support import session
+from tests.support.journals import copy_changes
+
+KEYS = "SELECT id FROM access_key"
+
+
+def revoke_in_other_copy(key, *, is_restarted=True):
+    """Returns the mark that it leaves."""
+    if is_restarted:
+        statements.rows("SELECT history_begin('start')")
+    credentials.delete(key)
+    copy_changes()
+    return current_mark()
+
+
+def test_the_other_copy_s_journal_is_merged_although_it_ends_earlier(source, copy, monkeypatch):
+    tenant_without_keys()
+    revoked = new_key()
+    copy.fork()
+    mark = revoke_in_other_copy(revoked)
+    with session.pointed_at(source.target):
+        kept = new_key()
+    copy.sql("UPDATE journal_state SET (xid, id) = (SELECT max(xid), max(id) FROM change)")
+    monkeypatch.setattr(Directory, "mark", lambda _: mark)
+
+    assert copy.recover().merged
+
+    assert copy.column(KEYS) == [kept]
+
+
+@pytest.mark.parametrize("is_restarted", [True, False])
+def test_its_mark_is_not_accepted_if_its_files_are_hidden(source, copy, monkeypatch, is_restarted):
+    tenant_without_keys()
+    revoked = new_key()
+    current_mark()
+    with undone_afterwards(source):
+        mark = revoke_in_other_copy(revoked, is_restarted=is_restarted)
+    if not is_restarted:
+        statements.rows("SELECT history_begin('start')")
+    new_key()
+    copy_changes()
+    monkeypatch.setattr(Directory, "mark", lambda _: mark)
+    with pytest.raises(ConfigurationError, match="another copy of the database"):
+        source.rebuild()
+    copy.fork()
+
+    for cause in (procedure.RECONCILE, procedure.AUTOMATIC):
+        with pytest.raises(ConfigurationError, match="Two copies of the database"):
+            copy.recover(cause=cause, accepts_gaps=True)
+
+    assert copy.recover(discards=True).merged is None
