@@ -43,7 +43,8 @@ from storage_nodes.journal.checking.sources import Directories
 from storage_nodes.journal.files import ENOUGH
 from storage_nodes.journal.rebuild import history
 from storage_nodes.journal.rebuild.directories import open_all, opened
-from storage_nodes.journal.rebuild.rebuilding import rebuild
+from storage_nodes.journal.rebuild.new_history import RIVAL_WRITER
+from storage_nodes.journal.rebuild.rebuilding import rebuild, refuse_gaps
 from storage_nodes.journal.rebuild.report import Report
 
 log = logging.getLogger("objstore_site.recovery.automatic")
@@ -162,6 +163,9 @@ class Recovery:
 
         def finish(connection: Connection, journal: history.History, result: Report) -> None:
             _require_enough_drives(connection, result)
+            refuse_gaps(
+                [gap for gap in result.gaps if gap.endswith(RIVAL_WRITER)], are_accepted=False
+            )
             lost.extend(report.unreadable(reconcile.unreadable(connection, result.segments_lost)))
             connection.execute(_AUDIT, ("cluster.rebuild", json.dumps({"cause": cause})))
 

@@ -27,9 +27,10 @@ _CHANGES_ARE_GONE = (
     " to quarantine instead."
 )
 
+# A history without a server is known only from a drive's mark.
 _OWN_HISTORIES = """
-SELECT id, first_change, lineage FROM database_history o
- WHERE number > 0 AND NOT EXISTS (SELECT FROM later.database_history t WHERE t.id = o.id)
+SELECT id, first_change, lineage FROM database_history
+ WHERE number > 0 AND id NOT IN (SELECT id FROM later.database_history WHERE server <> '')
  ORDER BY number
 """
 HAS_BEGINNING = """

@@ -22,31 +22,36 @@ AND NOT EXISTS (
     SELECT FROM later.database_history, string_to_table(inherited ->> 'transactions', ' ') listed
      WHERE listed = history_transaction(c.xid, c.at))"""
 
-# A position that has risen since the records were made comes from a recovery, and counts instead.
-# This database's own position counts only as far as it has the changes.
+# Neither copy's position counts where it only accepted a mark. If the other's has risen since its
+# records were made, a later merge has brought it that far.
 _FORK = """
 WITH shared AS (
     SELECT id, o.first_change, t.position, t.is_current, least(o.position, (
                SELECT min((digests #>> '{}')::bigint) FROM diverged_row r
                 WHERE operation = 'accepted' AND r.key = jsonb_build_array(o.id))) AS own_position
       FROM database_history o JOIN later.database_history t USING (id)
-     WHERE o.number > 0 ORDER BY o.number DESC LIMIT 1
-), records AS (
-    SELECT max(r.position) AS position, max(r.up_to) AS up_to, max(r.last_change) AS last_change
-      FROM shared, later.database_history, jsonb_to_record(
-           CASE WHEN inherited ->> 'history' = shared.id::text AND inherited ? 'transactions'
-                THEN inherited ELSE inherited -> 'accepted' -> shared.id::text END
-           ) r (position bigint, up_to bigint, last_change bigint)
+     WHERE o.number > 0 AND t.server <> '' ORDER BY o.number DESC LIMIT 1
+), listed AS (
+    SELECT max(r.position) AS position, max(up_to) AS up_to, max(last_change) AS last_change
+      FROM shared s, later.database_history,
+           jsonb_to_record(inherited) r (position bigint, up_to bigint, last_change bigint)
+     WHERE inherited ->> 'history' = s.id::text AND inherited ? 'transactions'
+), reached AS (
+    SELECT coalesce(max(up_to), min(s.position)) AS position
+      FROM shared s LEFT JOIN (
+           SELECT r.* FROM shared s, later.database_history,
+                  jsonb_to_record(inherited -> 'accepted' -> s.id::text)
+                  r (position bigint, up_to bigint)) accepted USING (position)
 )
 SELECT s.id, s.first_change,
-       greatest(r.up_to, CASE WHEN s.position > coalesce(r.position, -1) THEN s.position END),
-       s.own_position > greatest(s.position, r.up_to), r.last_change,
+       greatest(l.up_to, CASE WHEN s.position > coalesce(l.position, -1) THEN r.position END),
+       s.own_position > greatest(r.position, l.up_to), l.last_change,
        (SELECT CASE WHEN cause IN ('start', 'standby') AND inherited -> 'transactions' IS NULL
                     THEN began END
-          FROM later.database_history t
-         WHERE server <> '' AND id NOT IN (SELECT id FROM database_history)
-           AND r.position IS NULL ORDER BY began LIMIT 1)
-  FROM shared s, records r WHERE NOT s.is_current
+          FROM later.database_history WHERE server <> '' AND l.position IS NULL
+           AND id NOT IN (SELECT id FROM database_history WHERE server <> '')
+         ORDER BY began LIMIT 1)
+  FROM shared s, listed l, reached r WHERE NOT s.is_current
 """
 # The margin is for the hosts' clocks.
 _MAY_BE_SHARED = f"""

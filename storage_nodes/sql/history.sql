@@ -48,7 +48,6 @@ DECLARE
     most constant integer := 50000;
     parent database_history;
     up_to bigint;
-    listed_after xid8;
 BEGIN
     SELECT * INTO parent FROM database_history WHERE is_current;
     contained := coalesce(contained, parent.position);
@@ -59,17 +58,16 @@ BEGIN
                       THEN contained END)
       INTO up_to FROM journal_state WHERE NOT has_merged AND starts_with(parent.server, origin || '/');
     up_to := coalesce(up_to, contained);
-    listed_after := up_to::text::xid8;
     IF up_to = 0 THEN  -- as after a recovery; `change` has no index on `id`
-        listed_after := coalesce((SELECT xid FROM change WHERE id < parent.first_change
-                                   ORDER BY xid DESC, id DESC LIMIT 1), '0');
+        up_to := coalesce((SELECT c.xid::text::bigint FROM change c WHERE id < parent.first_change
+                            ORDER BY c.xid DESC, id DESC LIMIT 1), 0);
     END IF;
     RETURN jsonb_strip_nulls(jsonb_build_object(
         'history', parent.id, 'position', parent.position, 'up_to', up_to,
         'last_change', (SELECT id FROM change c WHERE c.xid <= up_to::text::xid8 ORDER BY c.xid DESC, id DESC LIMIT 1),
         'transactions', (
             SELECT CASE WHEN count(*) <= most THEN coalesce(string_agg(history_transaction(xid, at), ' '), '') END
-              FROM (SELECT DISTINCT xid, at FROM change WHERE xid > listed_after AND id >= parent.first_change
+              FROM (SELECT DISTINCT xid, at FROM change WHERE xid > up_to::text::xid8 AND id >= parent.first_change
                      ORDER BY xid, at LIMIT most + 1) later),
         -- A later time than now shows that this host's clock is behind the former primary's.
         'replayed', CASE WHEN pg_last_xact_replay_timestamp() < now() THEN pg_last_xact_replay_timestamp() END));

@@ -2,7 +2,10 @@
 
 INSERT INTO database_history AS known
 SELECT (jsonb_populate_record(t, '{"number": 0, "is_current": false}')).* FROM later.database_history t
-    ON CONFLICT (id) DO UPDATE SET position = greatest(known.position, excluded.position);
+    ON CONFLICT (id) DO UPDATE SET position = greatest(known.position, excluded.position),
+       -- These are empty if only a drive's mark had named the history.
+       server = coalesce(nullif(known.server, ''), excluded.server),
+       inherited = coalesce(known.inherited, excluded.inherited);
 
 -- One history may have finished a rewrap that never saw the objects of the other.
 UPDATE kms_key k SET rewrapped_version = used.oldest

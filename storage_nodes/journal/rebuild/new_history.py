@@ -21,6 +21,7 @@ from storage_nodes.node.history_mark import Mark
 
 # Room for the drives that a host which is away may have added. Segments refer to drives by id.
 _DRIVE_ID_MARGIN = 100
+RIVAL_WRITER = "was written by another copy of the database, which used the same journal"
 
 _REACHED = "UPDATE database_history SET position = greatest(position, %s) WHERE is_current"
 _JOURNALED = "SELECT lineage, xid::text::bigint FROM journal_state"
@@ -75,12 +76,17 @@ VALUES (%s, 'database_history', jsonb_build_array(%s::uuid), 'accepted', to_json
 """
 # The other rows say what their recovery has changed, and this one must not count as such a record.
 _NO_RECOVERY = UUID(int=0)
+_ACCEPTED_BEFORE = """
+SELECT min(up_to) FROM database_history,
+       jsonb_to_record(inherited -> 'accepted' -> %s::text) r (position bigint, up_to bigint)
+ WHERE r.position = %s
+"""
 _BEGIN = """
-SELECT history_begin_with(%(cause)s, history_inherited(
-           (%(accepted)s -> parent #>> '{up_to}')::bigint, %(has_merged)s)
-       || jsonb_build_object('accepted', %(accepted)s - ARRAY(
-           SELECT id::text FROM database_history WHERE is_current OR server = '')))
-  FROM (SELECT (SELECT id::text FROM database_history WHERE is_current) AS parent) one
+SELECT history_begin_with(%(cause)s, history_inherited(least(
+           (SELECT least(position, (%(accepted)s -> id::text ->> 'up_to')::bigint)
+              FROM database_history WHERE is_current),
+           (SELECT %(journaled)s::bigint FROM journal_state WHERE lineage = %(lineage)s)
+       ), %(lineage)s::uuid IS NOT NULL) || jsonb_build_object('accepted', %(accepted)s))
 """
 _ABSENT_IN_USE = """
 SELECT count(*) FROM drive WHERE state NOT IN ('gone', 'removed') AND uuid <> ALL (%s)
@@ -133,7 +139,7 @@ def rival_writers(
     reached = _journaled(connection, journal)
     positions: dict[UUID, int] = dict(connection.execute(_POSITIONS).fetchall())
     return [
-        f"{directory.path} was written by another copy of the database, which used the same journal"
+        f"{directory.path} {RIVAL_WRITER}"
         for directory, mark in uncovered(connection, directories).items()
         if mark.lineage
         and positions.get(mark.history, 0) < mark.journaled < reached.get(mark.lineage, 0)
@@ -181,8 +187,11 @@ def begin_history(
     connection.execute(_EXAMINE_AGAIN, [present])
     connection.execute(_LEFT_AHEAD, [[one.drive for one in (*left_ahead, *with_missed_files)]])
     connection.execute(_RETIRE_DEAD)
-    inherited = {"accepted": Jsonb(incomplete), "has_merged": journal is not None}
-    connection.execute(_BEGIN, {"cause": cause, **inherited})
+    merged = {
+        "lineage": journal and journal.lineage,
+        "journaled": journal and journal.complete_position,
+    }
+    connection.execute(_BEGIN, {"cause": cause, "accepted": Jsonb(incomplete), **merged})
     connection.execute("DELETE FROM journal_state; DELETE FROM metadata_check")
     connection.execute("SELECT namespace_recovered()")
     connection.execute("SELECT audit_recovered(%s)", [cause])
@@ -209,7 +218,9 @@ def _accept_marks(
     for history, position in connection.execute(_POSITIONS).fetchall():
         if contained.get(history, position) < position:
             connection.execute(_RECORD_ACCEPTED, (_NO_RECOVERY, history, contained[history]))
-            incomplete[str(history)] = {"position": position, "up_to": contained[history]}
+            [(earlier,)] = connection.execute(_ACCEPTED_BEFORE, (history, contained[history]))
+            up_to = contained[history] if earlier is None else earlier
+            incomplete[str(history)] = {"position": position, "up_to": up_to}
     return incomplete
 
 

@@ -360,26 +360,52 @@ def test_a_permission_that_it_removed_after_a_promotion_stays_removed(source, co
     assert copy.column("SELECT name FROM auth_group ORDER BY 1") == ["admins", "later"]
 
 
-@pytest.mark.parametrize("is_parent", [True, False])
-def test_changes_that_the_other_copy_knows_only_from_a_mark_stay(source, copy, is_parent):
-    tenant_without_keys()
-    revoked = new_key()
-    copy.fork()
-    kept = go_on(source, revoked)
-    [(history, position)] = copy.sql("SELECT id, position FROM database_history")
+def accept_mark(source, copy):
+    """The original recovers without the copy's journal, and gives up what its mark stands for."""
+    [(history, position)] = copy.sql("SELECT id, position FROM database_history WHERE is_current")
     drive = Mock(drive=uuid4(), mark=lambda: Mark(history=history, position=position), journal=list)
-    if not is_parent:  # as if a restore had taken that history from the journal
-        statements.changed("UPDATE database_history SET is_current = false, number = 0")
     with psycopg.connect(source.url) as connection:
         new_history.begin_history(connection, [drive], "restore")
     assert statements.one("SELECT max(position) FROM database_history") == position
     statements.changed("DELETE FROM drive_coverage")
+
+
+@pytest.mark.parametrize("case", ["parent", "merged", "restarted", "twice", "without list"])
+def test_changes_that_the_other_copy_knows_only_from_a_mark_stay(source, copy, case):
+    tenant_without_keys()
+    revoked, second = new_key(), new_key()
+    copy.fork()
+    if case == "restarted":
+        copy.sql("SELECT history_begin('start')")
+    if case == "merged":  # as if a restore had taken that history from the journal
+        statements.changed("UPDATE database_history SET is_current = false, number = 0")
+    kept = {go_on(source, revoked), second}
+    accept_mark(source, copy)
+    if case == "twice":
+        kept ^= {go_on(source, second), second}
+        accept_mark(source, copy)
+    if case == "without list":
+        statements.changed("UPDATE database_history SET inherited = inherited - 'transactions'")
     begin()
     make_journal_newer(copy)
 
     assert copy.recover().merged
 
-    assert copy.column(KEYS) == [kept]
+    assert set(copy.column(KEYS)) == kept
+
+
+def test_a_merge_is_refused_once_the_changes_behind_an_accepted_mark_are_trimmed(source, copy):
+    tenant_without_keys()
+    revoked = new_key()
+    copy.fork()
+    go_on(source, revoked)
+    accept_mark(source, copy)
+    begin()
+    copy.sql("DELETE FROM change")
+    make_journal_newer(copy)
+
+    with pytest.raises(ConfigurationError, match="no longer has all of its changes"):
+        copy.recover()
 
 
 def test_a_start_after_a_recovery_lists_only_what_followed_it(source):
