@@ -108,7 +108,11 @@ _FROM_ELSEWHERE = """
 SELECT history FROM diverged_row r WHERE operation = 'source' AND history = ANY (%s::uuid[])
    AND (digests ->> 'lineage' <> %s OR digests -> 'last' > to_jsonb(%s::bigint)) AND NOT EXISTS (
        SELECT FROM later.database_history t
-        WHERE t.id::text = r.key ->> 0 AND to_jsonb(t.position) >= r.digests -> 'position')
+        WHERE t.id::text = r.key ->> 0 AND t.server <> '' AND r.digests -> 'position' <= coalesce((
+            SELECT one -> 'up_to'
+              FROM later.database_history h,
+                   jsonb_extract_path(h.inherited, 'accepted', t.id::text) one
+             WHERE one -> 'position' = to_jsonb(t.position) LIMIT 1), to_jsonb(t.position)))
 """
 _RECALL = """
 INSERT INTO touched

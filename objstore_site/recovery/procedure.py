@@ -63,7 +63,7 @@ SELECT FROM diverged_row
 # An operator's recovery that the journal predates, and has no whole record of what it took back.
 _MAY_HAVE_GONE_BACK = """
 SELECT FROM database_history o WHERE number > 0 AND cause IN ('restore', 'reconcile')
-   AND NOT EXISTS (SELECT FROM later.database_history t WHERE t.id = o.id)
+   AND NOT EXISTS (SELECT FROM later.database_history t WHERE t.id = o.id AND t.server <> '')
    AND (NOT EXISTS (SELECT FROM diverged_row WHERE history = o.id) OR EXISTS (
         SELECT FROM diverged_row WHERE history = o.id AND digests ? 'lacks_files'))
 """
@@ -183,12 +183,7 @@ def run(
         missed = {one: lineage for one, lineage in missed.items() if one in accepted}
         waiting, unreadable = _still_missed(directories, missed, journal)
         if not plan.discards:
-            if new_history.rival_writers(connection, accepted, journal):
-                raise ConfigurationError(_TWO_WRITERS)
-            result.gaps += [
-                *new_history.missing_journal(connection, accepted, journal),
-                *unreadable,
-            ]
+            result.gaps += [*_unmerged_marks(connection, accepted, journal, plan), *unreadable]
             refuse_gaps(result.gaps, plan.accepts_gaps)
             refuse_gaps(unreadable, plan.accepts_lost_files)
         if dry_run:
@@ -227,6 +222,16 @@ def run(
         )
         result.outcome.notes += notes
     return result
+
+
+def _unmerged_marks(
+    connection: Connection, directories: Sequence[Directory], journal: History | None, plan: Plan
+) -> list[str]:
+    """The gaps that the marks show. A reconcile gives another copy's changes up only on request."""
+    rivals = new_history.rival_writers(connection, directories, journal)
+    if rivals and plan.cause in (RECONCILE, AUTOMATIC):
+        raise ConfigurationError(_TWO_WRITERS)
+    return rivals + new_history.missing_journal(connection, directories, journal)
 
 
 def _close_for_review(stage: Staged, plan: Plan) -> list[str]:
@@ -322,7 +327,7 @@ def _unless_own(
     """The journal of that lineage, unless it is the database's own and has nothing else."""
     found = history.find(directories, lineage=lineage) if lineage else None
     is_own = any(row[0] == lineage for row in connection.execute(_JOURNAL_STATE))
-    if found is None or not is_own or _newer(connection, found):
+    if found is None or not is_own or _newer(connection, found) or found.is_mixed:
         return found
     return found if comparison.ends_with_foreign_change(connection, found) else None
 

@@ -59,7 +59,8 @@ BEGIN
       INTO up_to FROM journal_state WHERE NOT has_merged AND starts_with(parent.server, origin || '/');
     up_to := coalesce(up_to, contained);
     IF up_to = 0 THEN  -- as after a recovery; `change` has no index on `id`
-        up_to := coalesce((SELECT c.xid::text::bigint FROM change c WHERE id < parent.first_change
+        up_to := coalesce((SELECT c.xid::text::bigint FROM change c
+                            WHERE id < parent.first_change AND c.xid < pg_snapshot_xmax(pg_current_snapshot())
                             ORDER BY c.xid DESC, id DESC LIMIT 1), 0);
     END IF;
     RETURN jsonb_strip_nulls(jsonb_build_object(

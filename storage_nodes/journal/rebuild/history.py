@@ -119,6 +119,10 @@ class History:
         )
 
     @property
+    def has_continuations(self) -> bool:
+        return bool(self._continuations)
+
+    @property
     def _original(self) -> list[File]:
         return [file for file in self.segments if not file.name.is_continuation]
 

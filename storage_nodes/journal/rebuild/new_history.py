@@ -134,15 +134,18 @@ def rival_writers(
 ) -> list[str]:
     """Evidence that another copy of the database wrote to the same journal, and got less far.
 
-    With a single writer, the database would have the history that a mark's journal had reached.
+    With a single writer, a journal that goes beyond a mark covers it. After a gap, or where a
+    member has added its stranded changes, that does not follow.
     """
-    reached = _journaled(connection, journal)
+    is_plain = journal and not journal.before_gap and not journal.has_continuations
+    reached = _journaled(connection, journal if is_plain else None)
     positions: dict[UUID, int] = dict(connection.execute(_POSITIONS).fetchall())
     return [
         f"{directory.path} {RIVAL_WRITER}"
         for directory, mark in uncovered(connection, directories).items()
         if mark.lineage
-        and positions.get(mark.history, 0) < mark.journaled < reached.get(mark.lineage, 0)
+        and positions.get(mark.history, 0) < mark.journaled
+        and max(mark.position, mark.journaled) < reached.get(mark.lineage, 0)
     ]
 
 

@@ -360,9 +360,9 @@ def test_a_permission_that_it_removed_after_a_promotion_stays_removed(source, co
     assert copy.column("SELECT name FROM auth_group ORDER BY 1") == ["admins", "later"]
 
 
-def accept_mark(source, copy):
+def accept_mark(source, copy, which="is_current"):
     """The original recovers without the copy's journal, and gives up what its mark stands for."""
-    [(history, position)] = copy.sql("SELECT id, position FROM database_history WHERE is_current")
+    [(history, position)] = copy.sql(f"SELECT id, position FROM database_history WHERE {which}")
     drive = Mock(drive=uuid4(), mark=lambda: Mark(history=history, position=position), journal=list)
     with psycopg.connect(source.url) as connection:
         new_history.begin_history(connection, [drive], "restore")
@@ -392,6 +392,24 @@ def test_changes_that_the_other_copy_knows_only_from_a_mark_stay(source, copy, c
     assert copy.recover().merged
 
     assert set(copy.column(KEYS)) == kept
+
+
+def test_an_earlier_merge_stays_although_the_other_copy_has_accepted_its_mark(source, copy):
+    tenant_without_keys()
+    revoked = new_key()
+    copy.fork()
+    with another_history(source):
+        credentials.delete(revoked)
+        copy_changes()
+        make_journal_newer(copy)
+        assert copy.recover().merged
+    accept_mark(source, copy, "number = 0")
+    begin()
+    make_journal_newer(copy)
+
+    assert copy.recover().merged
+
+    assert not copy.column(KEYS)
 
 
 def test_a_merge_is_refused_once_the_changes_behind_an_accepted_mark_are_trimmed(source, copy):

@@ -1,5 +1,6 @@
 """A copy of the database that was only restarted goes on with the same journal as the original."""
 
+import msgspec
 import pytest
 
 from objstore_core.base.errors import ConfigurationError
@@ -59,4 +60,23 @@ def test_its_mark_is_not_accepted_if_its_files_are_hidden(source, copy, monkeypa
         with pytest.raises(ConfigurationError, match="Two copies of the database"):
             copy.recover(cause=cause, accepts_gaps=True)
 
+    with pytest.raises(ConfigurationError, match="another copy of the database"):
+        copy.recover(cause=procedure.RESTORE)
+    assert copy.recover(cause=procedure.RESTORE, accepts_gaps=True, dry_run=True).gaps
     assert copy.recover(discards=True).merged is None
+
+
+def test_a_restart_that_the_journal_has_not_reached_is_no_second_writer(source, copy, monkeypatch):
+    tenant_without_keys()
+    copy_changes()
+    before = current_mark()
+    key = new_key()
+    copy_changes()
+    statements.rows("SELECT history_begin('start')")
+    mark = msgspec.structs.replace(current_mark(), journaled=before.journaled)
+    monkeypatch.setattr(Directory, "mark", lambda _: mark)
+
+    assert not source.rebuild().gaps
+
+    assert copy.column(KEYS) == [key]
+    assert copy.column("SELECT server FROM database_history WHERE id = %s", mark.history) == [""]
