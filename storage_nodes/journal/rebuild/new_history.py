@@ -121,7 +121,9 @@ def missing_journal(
 
     A mark that is merely ahead of its own journal stands for the last seconds before a crash.
     """
-    reached = _journaled(connection, journal)
+    reached: dict[UUID, int] = dict(connection.execute(_JOURNALED).fetchall())
+    if journal is not None:
+        reached[journal.lineage] = max(reached.get(journal.lineage, 0), journal.last.xid)
     return [
         f"{directory.path} was written by a newer database than any that was found"
         for directory, mark in uncovered(connection, directories).items()
@@ -134,26 +136,28 @@ def rival_writers(
 ) -> list[str]:
     """Evidence that another copy of the database wrote to the same journal, and got less far.
 
-    With a single writer, a journal that goes beyond a mark covers it. After a gap, or where a
-    member has added its stranded changes, that does not follow.
+    A single writer's database covers every mark from before its journal's cursor.
     """
-    is_plain = journal and not journal.before_gap and not journal.has_continuations
-    reached = _journaled(connection, journal if is_plain else None)
+    cursors: dict[UUID, int] = dict(connection.execute(_JOURNALED).fetchall())
     positions: dict[UUID, int] = dict(connection.execute(_POSITIONS).fetchall())
     return [
         f"{directory.path} {RIVAL_WRITER}"
         for directory, mark in uncovered(connection, directories).items()
         if mark.lineage
         and positions.get(mark.history, 0) < mark.journaled
-        and max(mark.position, mark.journaled) < reached.get(mark.lineage, 0)
+        and (mark.journaled < cursors.get(mark.lineage, 0) or _is_bypassed(mark, journal))
     ]
 
 
-def _journaled(connection: Connection, journal: History | None) -> dict[UUID, int]:
-    reached: dict[UUID, int] = dict(connection.execute(_JOURNALED).fetchall())
-    if journal is not None:
-        reached[journal.lineage] = max(reached.get(journal.lineage, 0), journal.last.xid)
-    return reached
+def _is_bypassed(mark: Mark, journal: History | None) -> bool:
+    """Whether the journal goes on without the changes that the mark says it has."""
+    if journal is None or journal.lineage != mark.lineage:
+        return False
+    end = (journal.before_gap.end if journal.before_gap else journal.last).xid
+    if mark.journaled not in {file.end.xid for file in (journal.snapshot, *journal.segments)}:
+        return mark.journaled < end
+    # A single writer may not have journaled its restart yet, and members add stranded changes.
+    return max(mark.position, mark.journaled) < end and not journal.has_continuations
 
 
 def lacks_journal_files(

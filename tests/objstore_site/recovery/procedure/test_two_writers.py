@@ -40,13 +40,16 @@ def test_the_other_copy_s_journal_is_merged_although_it_ends_earlier(source, cop
     assert copy.column(KEYS) == [kept]
 
 
-@pytest.mark.parametrize("is_restarted", [True, False])
-def test_its_mark_is_not_accepted_if_its_files_are_hidden(source, copy, monkeypatch, is_restarted):
+@pytest.mark.parametrize(("is_restarted", "unjournaled"), [(True, 0), (False, 0), (True, 10**6)])
+def test_its_mark_is_not_accepted_if_its_files_are_hidden(
+    source, copy, monkeypatch, is_restarted, unjournaled
+):
     tenant_without_keys()
     revoked = new_key()
     current_mark()
     with undone_afterwards(source):
         mark = revoke_in_other_copy(revoked, is_restarted=is_restarted)
+    mark = msgspec.structs.replace(mark, position=mark.position + unjournaled)
     if not is_restarted:
         statements.rows("SELECT history_begin('start')")
     new_key()
