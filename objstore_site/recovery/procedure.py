@@ -47,8 +47,8 @@ AUTOMATIC = "automatic"
 _GIVEN_UP = "A member's copy of the database could not be merged. Its last commits are given up."
 _TWO_WRITERS = (
     "Two copies of the database have written the same journal, so its changes cannot be told apart."
-    " Nothing was changed. `objstore reconcile --discard` keeps this database as it is, and moves"
-    " unknown files to quarantine."
+    " Nothing was changed. `objstore reconcile --discard` keeps the store's database as it is, and"
+    " moves unknown files to quarantine. If it has none, run `objstore rebuild --accept-gaps`."
 )
 _SETTINGS = """
 SET LOCAL statement_timeout = 0; SET LOCAL idle_in_transaction_session_timeout = 0;

@@ -15,6 +15,9 @@ DECLARE
     parent database_history;
     first_id bigint;
     begun database_history;
+    -- A UUID of version 8 that ends with this transaction's id; see docs/formats/journal.md.
+    new_id uuid := overlay(left(gen_random_uuid()::text, 24) PLACING '8' FROM 15)
+                   || lpad(to_hex(pg_current_xact_id()::text::bigint), 12, '0');
 BEGIN
     SELECT * INTO parent FROM database_history WHERE is_current;
     IF the_cause = 'start' AND FOUND THEN
@@ -27,7 +30,7 @@ BEGIN
     UPDATE database_history SET inherited = inherited - 'transactions'
      WHERE began < now() - interval '30 days' AND length(inherited ->> 'transactions') > 1000;
     INSERT INTO database_history (id, number, cause, server, is_current, position, first_change, lineage, inherited)
-    VALUES (gen_random_uuid(), (SELECT coalesce(max(number), 0) + 1 FROM database_history), the_cause,
+    VALUES (new_id, (SELECT coalesce(max(number), 0) + 1 FROM database_history), the_cause,
             history_server(), true, 0, coalesce(first_id, nextval('change_id_seq')),
             (SELECT lineage FROM journal_state), from_parent)
     RETURNING * INTO begun;

@@ -68,6 +68,14 @@ SELECT count(*) FROM drive_coverage c JOIN drive d ON d.id = c.drive_id
  WHERE c.state <> 'covered' AND d.state <> 'removed'
 """
 _POSITIONS = "SELECT id, position FROM database_history"
+# The starts at which this database parts from a history: those that ended it or, if only marks
+# name it, its own.
+_FORKS = """
+SELECT id FROM database_history WHERE cause = 'start' AND inherited ->> 'history' = %(id)s::text
+UNION ALL
+SELECT %(id)s::uuid
+ WHERE NOT EXISTS (SELECT FROM database_history WHERE id = %(id)s::uuid AND server <> '')
+"""
 _CURRENT_POSITION = "SELECT coalesce(max(position), 0) FROM database_history WHERE is_current"
 # How far the database really has a history whose position is higher; see `versions_contested.sql`.
 _RECORD_ACCEPTED = """
@@ -127,8 +135,21 @@ def missing_journal(
     return [
         f"{directory.path} was written by a newer database than any that was found"
         for directory, mark in uncovered(connection, directories).items()
-        if mark.lineage and mark.journaled > reached.get(mark.lineage, -1)
+        if mark.lineage
+        and (mark.journaled > reached.get(mark.lineage, -1) or _is_past_a_fork(connection, mark))
     ]
+
+
+def _is_past_a_fork(connection: Connection, mark: Mark) -> bool:
+    """Whether the mark's history has journaled changes since the database parted from it.
+
+    Copies of a database reuse each other's transaction ids, so the journal's end cannot show that.
+    """
+    positions: dict[UUID, int] = dict(connection.execute(_POSITIONS).fetchall())
+    starts = [row[0] for row in connection.execute(_FORKS, {"id": str(mark.history)})]
+    if not starts or any(one.version != 8 for one in starts):
+        return False  # the ids of earlier releases do not end with a transaction id
+    return mark.journaled > max(positions.get(mark.history, 0), *(one.node for one in starts))
 
 
 def rival_writers(

@@ -69,14 +69,46 @@ def test_its_mark_is_not_accepted_if_its_files_are_hidden(
     assert copy.recover(discards=True).merged is None
 
 
-def test_a_restart_that_the_journal_has_not_reached_is_no_second_writer(source, copy, monkeypatch):
+@pytest.mark.parametrize("is_restarted", [True, False])
+def test_its_mark_is_not_accepted_if_both_journals_end_at_the_same_transaction_id(
+    source, copy, monkeypatch, is_restarted
+):
+    tenant_without_keys()
+    revoked = new_key()
+    current_mark()
+    with undone_afterwards(source):
+        mark = revoke_in_other_copy(revoked, is_restarted=is_restarted)
+    if not is_restarted:
+        statements.rows("SELECT history_begin('start')")
+    new_key()
+    copy_changes()
+    end = current_mark().journaled
+    mark = msgspec.structs.replace(mark, position=end, journaled=end)
+    monkeypatch.setattr(Directory, "mark", lambda _: mark)
+    with pytest.raises(ConfigurationError, match="written by a newer database"):
+        source.rebuild()
+    copy.fork()
+
+    for cause in (procedure.RECONCILE, procedure.AUTOMATIC, procedure.RESTORE):
+        with pytest.raises(ConfigurationError, match="written by a newer database"):
+            copy.recover(cause=cause)
+
+    assert copy.recover(accepts_gaps=True).gaps
+
+
+@pytest.mark.parametrize("has_later_file", [True, False])
+def test_a_restart_that_the_journal_has_not_reached_is_no_second_writer(
+    source, copy, monkeypatch, has_later_file
+):
     tenant_without_keys()
     copy_changes()
     before = current_mark()
     key = new_key()
     copy_changes()
     statements.rows("SELECT history_begin('start')")
-    mark = msgspec.structs.replace(current_mark(), journaled=before.journaled)
+    mark = current_mark()
+    if has_later_file:
+        mark = msgspec.structs.replace(mark, journaled=before.journaled)
     monkeypatch.setattr(Directory, "mark", lambda _: mark)
 
     assert not source.rebuild().gaps
