@@ -48,7 +48,8 @@ _GIVEN_UP = "A member's copy of the database could not be merged. Its last commi
 _TWO_WRITERS = (
     "Two copies of the database have written the same journal, so its changes cannot be told apart."
     " Nothing was changed. `objstore reconcile --discard` keeps the store's database as it is, and"
-    " moves unknown files to quarantine. If it has none, run `objstore rebuild --accept-gaps`."
+    " moves unknown files to quarantine. Without a database, `objstore rebuild --accept-gaps`"
+    " builds one from the files of both copies."
 )
 _SETTINGS = """
 SET LOCAL statement_timeout = 0; SET LOCAL idle_in_transaction_session_timeout = 0;

@@ -149,7 +149,7 @@ def _is_past_a_fork(connection: Connection, mark: Mark) -> bool:
     starts = [row[0] for row in connection.execute(_FORKS, {"id": str(mark.history)})]
     if not starts or any(one.version != 8 for one in starts):
         return False  # the ids of earlier releases do not end with a transaction id
-    return mark.journaled > max(positions.get(mark.history, 0), *(one.node for one in starts))
+    return positions.get(mark.history, 0) < max(one.node for one in starts) <= mark.journaled
 
 
 def rival_writers(

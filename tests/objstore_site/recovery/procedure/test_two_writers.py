@@ -69,9 +69,11 @@ def test_its_mark_is_not_accepted_if_its_files_are_hidden(
     assert copy.recover(discards=True).merged is None
 
 
-@pytest.mark.parametrize("is_restarted", [True, False])
+@pytest.mark.parametrize(
+    ("is_restarted", "is_idle"), [(True, False), (False, False), (False, True)]
+)
 def test_its_mark_is_not_accepted_if_both_journals_end_at_the_same_transaction_id(
-    source, copy, monkeypatch, is_restarted
+    source, copy, monkeypatch, is_restarted, is_idle
 ):
     tenant_without_keys()
     revoked = new_key()
@@ -80,7 +82,8 @@ def test_its_mark_is_not_accepted_if_both_journals_end_at_the_same_transaction_i
         mark = revoke_in_other_copy(revoked, is_restarted=is_restarted)
     if not is_restarted:
         statements.rows("SELECT history_begin('start')")
-    new_key()
+    if not is_idle:
+        new_key()
     copy_changes()
     end = current_mark().journaled
     mark = msgspec.structs.replace(mark, position=end, journaled=end)
