@@ -149,7 +149,8 @@ def _is_past_a_fork(connection: Connection, mark: Mark) -> bool:
     starts = [row[0] for row in connection.execute(_FORKS, {"id": str(mark.history)})]
     if not starts or any(one.version != 8 for one in starts):
         return False  # the ids of earlier releases do not end with a transaction id
-    return positions.get(mark.history, 0) < max(one.node for one in starts) <= mark.journaled
+    first_missing = max(positions.get(mark.history, 0) + 1, *(one.node for one in starts))
+    return mark.journaled >= first_missing
 
 
 def rival_writers(

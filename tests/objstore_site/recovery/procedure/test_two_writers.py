@@ -99,6 +99,29 @@ def test_its_mark_is_not_accepted_if_both_journals_end_at_the_same_transaction_i
     assert copy.recover(accepts_gaps=True).gaps
 
 
+def test_accepting_an_earlier_mark_of_the_other_copy_does_not_accept_a_later_one(
+    source, copy, monkeypatch
+):
+    tenant_without_keys()
+    revoked = new_key()
+    current_mark()
+    with undone_afterwards(source):
+        mark = revoke_in_other_copy(revoked)
+    statements.changed(
+        "INSERT INTO database_history (id, number, cause, server, is_current, position,"
+        " first_change) VALUES (%s, 0, 'start', '', false, %s, 0)",
+        mark.history,
+        mark.history.node,
+    )
+    copy_changes()
+    end = current_mark().journaled
+    mark = msgspec.structs.replace(mark, position=end, journaled=end)
+    monkeypatch.setattr(Directory, "mark", lambda _: mark)
+
+    with pytest.raises(ConfigurationError, match="written by a newer database"):
+        source.rebuild()
+
+
 @pytest.mark.parametrize("has_later_file", [True, False])
 def test_a_restart_that_the_journal_has_not_reached_is_no_second_writer(
     source, copy, monkeypatch, has_later_file
